@@ -7,6 +7,10 @@ A *cell* is one property or label of one entity, and a ``Column`` names that pro
 Cells are *assigned* by writes, and by a MERGE that matches them. An import *confirms* ranges of ids
 whose data it found to be right (``storage/read_dependencies.py``). A *rule* is an index or a
 constraint. ``merge.py`` asks ``in_column``, ``still_held`` and ``were_deleted`` before it reverts.
+
+For example, commit 5 sets ``n.age`` from 30 to 31, and commit 8 sets it to 31 again. The graph
+shows no trace of commit 8, but its assignments have ``n`` in ``Column(True, "property", "age")``.
+So a revert of commit 5 reports a conflict, instead of silently restoring 30.
 """
 
 from array import array
@@ -108,14 +112,14 @@ class Assignments:
         self.identities: set[Identity] = set()
         self.rules: set[str] = set()  # the names or targets of indexes and constraints
         self._confirmed = defaultdict[Confirmation, _Ranges](_Ranges)  # the keys have no bounds
-        self._gathered: dict[Column, array[int]] = {}
+        self._unsorted_ids: dict[Column, array[int]] = {}
         self._ids: dict[Column, IntArray] = {}  # ascending, and without those that are gathered
         for write_set in write_sets:
             self.add(write_set)
 
     @property
     def is_empty(self) -> bool:
-        has_cells = self._gathered or self._ids or self._confirmed
+        has_cells = self._unsorted_ids or self._ids or self._confirmed
         has_gaps = self.is_incomplete or self.unknown_until
         return not (has_cells or self.identities or self.rules or has_gaps)
 
@@ -153,15 +157,17 @@ class Assignments:
 
     def encode(self) -> bytes:
         """Encode the assignments. Ids that follow one another take hardly any space."""
-        columns = [(column, self._encoded(column)) for column in self._ids | self._gathered]
+        columns = [
+            (column, self._encode_column(column)) for column in self._ids | self._unsorted_ids
+        ]
         confirmed = [(each, ranges.bounds.tolist()) for each, ranges in self._confirmed.items()]
         fields = columns, confirmed, self.identities, self.rules, self.is_incomplete
         return msgpack.encode((*fields, self.unknown_until) if self.unknown_until else fields)
 
-    def _encoded(self, column: Column) -> list[int] | bytes:
-        if column not in self._ids and len(self._gathered[column]) <= _PLAIN_IDS_MAX:
-            return self._gathered[column].tolist()
-        return zlib_ng.compress(np.diff(self._of(column), prepend=0).astype("<i8").data, 1)
+    def _encode_column(self, column: Column) -> list[int] | bytes:
+        if column not in self._ids and len(self._unsorted_ids[column]) <= _PLAIN_IDS_MAX:
+            return self._unsorted_ids[column].tolist()
+        return zlib_ng.compress(np.diff(self._ids_of(column), prepend=0).astype("<i8").data, 1)
 
     def add_encoded(self, encoded: bytes) -> None:
         record = _RECORDS.decode(encoded)
@@ -181,58 +187,58 @@ class Assignments:
         """Record that the entities ``ids`` were assigned in ``column``."""
         if not len(ids):
             return
-        _append(gathered := self._gathered.setdefault(column, array("q")), ids)
+        _append(gathered := self._unsorted_ids.setdefault(column, array("q")), ids)
         if len(gathered) > _COMPACTED_IDS_MIN + len(self._ids.get(column, ())):
-            self._of(column)
+            self._ids_of(column)
 
-    def _of(self, column: Column) -> IntArray:
+    def _ids_of(self, column: Column) -> IntArray:
         """Return a column's ascending ids, after merging in the newly gathered ones."""
         ids = self._ids.get(column, np.empty(0, np.int64))
-        if gathered := self._gathered.pop(column, None):
+        if gathered := self._unsorted_ids.pop(column, None):
             ids = self._ids[column] = distinct(np.concatenate([ids, np.array(gathered, np.int64)]))
         return ids
 
     def _columns(self) -> Iterator[tuple[Column, IntArray]]:
-        return ((column, self._of(column)) for column in self._ids | self._gathered)
+        return ((column, self._ids_of(column)) for column in self._ids | self._unsorted_ids)
 
     def in_column(self, root: Root, ids: IntArray, column: Column) -> BoolArray:
         """Whether each entity's cell in a column was assigned. ``root`` has the entities."""
-        found = among(ids, self._of(column))
+        is_assigned = among(ids, self._ids_of(column))
         # ``SET n = map`` also assigns each property that the map lacks, by removing it. It keeps
         # the values that are hidden from its user, so only a name that is now absent counts.
-        replaced = self._of(Column(column.of_nodes, column.kind, *OTHER_NAMES))
-        if len(rows := np.flatnonzero(among(ids, replaced) & ~found)):
-            found[rows] = ~_holds(root, ids[rows], column)
+        replaced = self._ids_of(Column(column.of_nodes, column.kind, *OTHER_NAMES))
+        if len(rows := np.flatnonzero(among(ids, replaced) & ~is_assigned)):
+            is_assigned[rows] = ~_has_cell(root, ids[rows], column)
         for confirmation, ranges in self._confirmed.items():
             names = (confirmation.name,) if column.kind == "label" else confirmation.keys
             if confirmation.of_nodes == column.of_nodes and column.name in names:
-                found |= ranges.cover(ids) & _has_name(root, ids, confirmation)
-        return found
+                is_assigned |= ranges.cover(ids) & _has_confirmed_name(root, ids, confirmation)
+        return is_assigned
 
     def still_held(self, root: Root, ids: IntArray, of_nodes: bool) -> BoolArray:
         """Whether each entity was confirmed, or has an assigned property or label in ``root``."""
-        found = np.zeros(len(ids), dtype=np.bool_)
+        is_relied_on = np.zeros(len(ids), dtype=np.bool_)
         for column, assigned in self._columns():
             if column.of_nodes != of_nodes or column.kind == "deleted":
                 continue
-            rows = np.flatnonzero(among(ids, assigned) & ~found)
+            rows = np.flatnonzero(among(ids, assigned) & ~is_relied_on)
             if not len(rows):
                 continue
-            found[rows] = column.kind == "matched" or _holds(root, ids[rows], column)
+            is_relied_on[rows] = column.kind == "matched" or _has_cell(root, ids[rows], column)
         for confirmation, ranges in self._confirmed.items():
             if confirmation.of_nodes == of_nodes:
-                found |= ranges.cover(ids) & _has_name(root, ids, confirmation)
-        return found
+                is_relied_on |= ranges.cover(ids) & _has_confirmed_name(root, ids, confirmation)
+        return is_relied_on
 
     def were_deleted(self, ids: IntArray, of_nodes: bool) -> BoolArray:
-        return among(ids, self._of(Column(of_nodes, "deleted")))
+        return among(ids, self._ids_of(Column(of_nodes, "deleted")))
 
     def were_ruled_out(self, root: Root, ids: IntArray, of_nodes: bool) -> BoolArray:
         """Whether each entity of ``root`` has a label or type that was confirmed as a whole."""
         found = np.zeros(len(ids), dtype=np.bool_)
         for each in self._confirmed:
             if each.of_nodes == of_nodes and each.is_whole:
-                found |= _has_name(root, ids, each)
+                found |= _has_confirmed_name(root, ids, each)
         return found
 
     def names_rule(self, rule: Rule) -> bool:
@@ -253,12 +259,18 @@ class Assignments:
         if self.is_empty:
             return False
         steps: list[Any] = [step for each in write_sets if each.has_data for step in each]
-        return any(self._names_any(s.ids, not isinstance(s, _ON_RELATIONSHIPS)) for s in steps)
+        return any(self._concerns_any(s.ids, not isinstance(s, _ON_RELATIONSHIPS)) for s in steps)
 
-    def _names_any(self, ids: IntArray, of_nodes: bool) -> bool:
+    def _concerns_any(self, ids: IntArray, of_nodes: bool) -> bool:
         """Whether any of ``ids`` was assigned in some column, or was confirmed."""
-        cells = (among(ids, own) for one, own in self._columns() if one.of_nodes == of_nodes)
-        rows = (own.cover(ids) for one, own in self._confirmed.items() if one.of_nodes == of_nodes)
+        cells = (
+            among(ids, recorded) for one, recorded in self._columns() if one.of_nodes == of_nodes
+        )
+        rows = (
+            recorded.cover(ids)
+            for one, recorded in self._confirmed.items()
+            if one.of_nodes == of_nodes
+        )
         return any(map(np.any, chain(cells, rows)))
 
 
@@ -271,14 +283,14 @@ def _append(gathered: array[int], ids: IntArray | list[int] | array[int] | int) 
         gathered.append(ids)
 
 
-def _holds(root: Root, ids: IntArray, column: Column) -> BoolArray:
+def _has_cell(root: Root, ids: IntArray, column: Column) -> BoolArray:
     """Whether each entity has the label of a column, or a value of its property."""
     if column.kind == "label":
         return root.has_label(ids, column.name)
     return ~values(root, ids, column.name, column.of_nodes).null_mask()
 
 
-def _has_name(root: Root, ids: IntArray, confirmation: Confirmation) -> BoolArray:
+def _has_confirmed_name(root: Root, ids: IntArray, confirmation: Confirmation) -> BoolArray:
     """Whether each entity has the label or type of a confirmation."""
     if confirmation.of_nodes:
         return root.has_label(ids, confirmation.name)

@@ -6,6 +6,10 @@ refused while it would discard a definition that only the branch has.
 
 ``base`` is the parent as it was when the branch began. So a difference between ``base`` and the
 branch is the branch's own doing.
+
+For example, a user creates the trigger ``audit`` in a branch. A merge would lose it, so
+``unmerged_definitions`` returns "triggers (`audit`)", which the refusal shows. A ``Root`` is one
+version of a graph.
 """
 
 from dataclasses import replace
@@ -34,19 +38,19 @@ def _inherited_schedule(root: Root) -> ttl.Schedule | None:
     return schedule and replace(schedule, is_stopped=True)
 
 
-def _listed(names: list[str]) -> str:
+def _format_names(names: list[str]) -> str:
     """Format the first few names for a message, in parentheses."""
     listed = ", ".join(f"`{name}`" for name in names[:_NAMED_MAX])
     return f" ({listed}{', ...' * (len(names) > _NAMED_MAX)})"
 
 
-def _definition(root: Root, name: str) -> TriggerDefinition | None:
+def _definition_without_owner(root: Root, name: str) -> TriggerDefinition | None:
     """A trigger's definition without its owner, since whoever merges may be another user."""
     trigger = root.triggers.by_name.get(name)
     return None if trigger is None else structs.replace(trigger.definition, owner="")
 
 
-def _times(root: Root) -> tuple[int, str] | None:
+def _ttl_times(root: Root) -> tuple[int, str] | None:
     """The period and the time of day of a root's time to live; None if it is disabled."""
     schedule = ttl.schedule_of(root.schema)
     return None if schedule is None else (schedule.period_seconds, schedule.at)
@@ -58,28 +62,30 @@ def unmerged_definitions(sides: Sides, *, with_names: bool) -> str:
     names = [
         name
         for name in differing_triggers(base, branch)
-        if _definition(branch, name) not in (_definition(base, name), _definition(parent, name))
+        if _definition_without_owner(branch, name)
+        not in (_definition_without_owner(base, name), _definition_without_owner(parent, name))
     ]
-    # Multiplying by ``with_names`` gives the names or an empty string.
-    found = [f"triggers{_listed(names) * with_names}"] if names else []
-    if _times(branch) not in (_times(base), _times(parent)):
-        found.append("time to live")
-    return " and ".join(found)
+    listed_names = _format_names(names) if names and with_names else ""
+    descriptions = [f"triggers{listed_names}"] if names else []
+    if _ttl_times(branch) not in (_ttl_times(base), _ttl_times(parent)):
+        descriptions.append("time to live")
+    return " and ".join(descriptions)
 
 
 def warnings(parent: Root, branch: Root, *, with_names: bool) -> list[str]:
     """Sentences for a reviewer about what differs."""
-    found = []
+    sentences = []
     if names := differing_triggers(parent, branch):
-        found.append(
-            f"The branch's triggers differ from its parent's{_listed(names) * with_names}. A merge "
+        listed_names = _format_names(names) if with_names else ""
+        sentences.append(
+            f"The branch's triggers differ from its parent's{listed_names}. A merge "
             "fires no triggers, so the parent's may never have checked these changes."
         )
     if ttl.is_running(branch.schema):
-        found.append("Time to live runs in the branch, and deletes what expires there.")
+        sentences.append("Time to live runs in the branch, and deletes what expires there.")
     elif ttl.schedule_of(branch.schema) != _inherited_schedule(parent):
-        found.append("The branch's time to live differs from its parent's, and is not merged.")
-    return found
+        sentences.append("The branch's time to live differs from its parent's, and is not merged.")
+    return sentences
 
 
 def own_automation(sides: Sides) -> list[WriteSet]:

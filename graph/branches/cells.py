@@ -11,6 +11,10 @@ A *cell* is one entity's stored value: a type tag and eight bytes, which for a s
 *packing* says which id each slot holds. The *catalog* numbers the names of labels and keys. Two
 versions may number new names, and new heap values, differently. ``renamed`` and ``diverged`` are
 the first numbers at which that may be so.
+
+``diff.py`` calls ``changed_names`` for the labels and properties, and ``changed_cells`` for the
+existence of entities. If a branch has set one property on one of a million nodes, only that node's
+chunk of that column is compared. The result is a superset: ``same_values`` gives the exact answer.
 """
 
 from collections.abc import Callable, Collection, Iterator
@@ -52,30 +56,32 @@ def changed_names(
 
     ``old`` and ``new`` each pair a catalog with its table. Names come in the new catalog's order.
     """
-    (old_names, before), (new_names, after) = old, new
-    if before is after:
+    (old_names, old_table), (new_names, new_table) = old, new
+    if old_table is new_table:
         return
-    found: dict[str, list[IntArray]] = {}
-    packings = before.packing, after.packing
+    ids_by_name: dict[str, list[IntArray]] = {}
+    packings = old_table.packing, new_table.packing
     # The dense arrays of the old and of the new table, by the text of their name.
     old_arrays, new_arrays = (
         {names.names[n]: array for n, array in table.arrays.items()} for names, table in (old, new)
     )
     for name in new_arrays | old_arrays:
         if old_arrays.get(name) is not new_arrays.get(name) and (wanted is None or name in wanted):
-            found[name] = [
+            ids_by_name[name] = [
                 changed_cells(old_arrays.get(name), new_arrays.get(name), check, packings)
             ]
-    if before.sparse is not after.sparse:
+    if old_table.sparse is not new_table.sparse:
         renamed = _first_renamed(old_names, new_names)
-        sides = _changed_sparse(before.sparse, after.sparse, renamed, check, packings)
+        sides = _changed_sparse_cells(old_table.sparse, new_table.sparse, renamed, check, packings)
         for catalog, parts in zip((old_names, new_names), sides, strict=True):
             ids, numbers = map(np.concatenate, zip(*parts, strict=True))
             for number, rows in by_name(np.arange(len(ids)), numbers):
-                found.setdefault(catalog.names[number], []).append(ids[rows])
-    for name in sorted(found, key=lambda name: (new_names.ids.get(name, len(new_names)), name)):
+                ids_by_name.setdefault(catalog.names[number], []).append(ids[rows])
+    for name in sorted(
+        ids_by_name, key=lambda name: (new_names.ids.get(name, len(new_names)), name)
+    ):
         if wanted is None or name in wanted:
-            yield name, distinct(np.concatenate(found[name]))
+            yield name, distinct(np.concatenate(ids_by_name[name]))
 
 
 def _first_renamed(old: Names, new: Names) -> int | None:
@@ -84,7 +90,7 @@ def _first_renamed(old: Names, new: Names) -> int | None:
     return next(compress(count(), differences), None)
 
 
-def _changed_sparse(
+def _changed_sparse_cells(
     old: SparseCells,
     new: SparseCells,
     renamed: int | None,
@@ -94,30 +100,32 @@ def _changed_sparse(
     """For ``old`` and for ``new``, list the (ids, name numbers) of the cells that may differ."""
     nothing: IntArray = np.empty(0, dtype=np.int64)
     sides = [[(nothing, nothing)], [(nothing, nothing)]]
-    before = old.chunks.copy()
-    after = new.chunks.copy()
+    old_chunks = old.chunks.copy()
+    new_chunks = new.chunks.copy()
     empty = SparseChunk(None, NO_ROWS)
-    diverged = _first_difference(old.heap, new.heap)
+    diverged = _first_differing_heap_number(old.heap, new.heap)
     repacked = packings[0].differences(packings[1])
-    for number in sorted(before.keys() | after.keys()):
-        first = before.get(number, empty)
-        second = after.get(number, empty)
+    for number in sorted(old_chunks.keys() | new_chunks.keys()):
+        old_chunk = old_chunks.get(number, empty)
+        new_chunk = new_chunks.get(number, empty)
         # Skip a shared chunk, unless it was opened from blocks and the two catalogs number their
         # names differently. The same bytes may then stand for different labels or keys.
-        if first is second and (renamed is None or first.stored is None):
+        if old_chunk is new_chunk and (renamed is None or old_chunk.stored is None):
             continue
         is_comparable = renamed is None and diverged is None and number not in repacked
-        if is_comparable and _are_stored_alike(first, second):
+        if is_comparable and _are_stored_alike(old_chunk, new_chunk):
             continue
         check()
-        both = first.arrays(), second.arrays()
+        both = old_chunk.arrays(), new_chunk.arrays()
         # Compare each side with the other. A cell is listed if the other side lacks it, has other
         # bytes, or may mean something else by the same bytes.
         for side, packing, one, other in zip(sides, packings, both, both[::-1], strict=True):
-            found = other.find(one.places)
-            differs = (found < 0) | (number in repacked)
+            positions = other.find(one.places)
+            differs = (positions < 0) | (number in repacked)
             if other.size:
-                differs |= (one.tags != other.tags[found]) | (one.cells != other.cells[found])
+                differs |= (one.tags != other.tags[positions]) | (
+                    one.cells != other.cells[positions]
+                )
             if diverged is not None:
                 differs |= (one.tags >= STRING) & (one.cells >= diverged)
             if renamed is not None:
@@ -140,33 +148,35 @@ def changed_cells(
     old: Chunked | None, new: Chunked | None, check: Check, packings: tuple[Packing, Packing]
 ) -> IntArray:
     """Return a sorted superset of the ids whose cells differ. None means an empty array."""
-    found = [np.empty(0, dtype=np.int64)]
+    changed_ids = [np.empty(0, dtype=np.int64)]
     if old is new:
-        return found[0]
-    before, after = ({} if array is None else array.chunks.copy() for array in (old, new))
+        return changed_ids[0]
+    old_chunks, new_chunks = ({} if array is None else array.chunks.copy() for array in (old, new))
     # Cells store strings and objects as indexes into a heap. From the index ``diverged`` on, the
     # two heaps may differ, so equal cells no longer imply equal values.
     diverged = None
     if isinstance(old, Column) and isinstance(new, Column):
-        diverged = _first_difference(old.heap, new.heap)
+        diverged = _first_differing_heap_number(old.heap, new.heap)
     repacked = packings[0].differences(packings[1])
-    for number in sorted(before.keys() | after.keys()):
-        first = before.get(number)
-        second = after.get(number)
-        if first is second:
+    for number in sorted(old_chunks.keys() | new_chunks.keys()):
+        old_chunk = old_chunks.get(number)
+        new_chunk = new_chunks.get(number)
+        if old_chunk is new_chunk:
             continue
-        if first is None or second is None or number in repacked:
+        if old_chunk is None or new_chunk is None or number in repacked:
             check()
-            for chunk, packing in zip((first, second), packings, strict=True):
+            for chunk, packing in zip((old_chunk, new_chunk), packings, strict=True):
                 if chunk is not None:
-                    found.append(packing.ids_in(number, np.flatnonzero(chunk.first_array)))
-        elif not _are_known_equal(first, second, diverged is None):
+                    changed_ids.append(packing.ids_in(number, np.flatnonzero(chunk.first_array)))
+        elif not _are_known_equal(old_chunk, new_chunk, diverged is None):
             check()
-            found.append(packings[1].ids_in(number, _changed_offsets(first, second, diverged)))
-    return distinct(np.concatenate(found))
+            changed_ids.append(
+                packings[1].ids_in(number, _changed_offsets(old_chunk, new_chunk, diverged))
+            )
+    return distinct(np.concatenate(changed_ids))
 
 
-def _first_difference(first: Heap, second: Heap) -> int | None:
+def _first_differing_heap_number(first: Heap, second: Heap) -> int | None:
     """Return the first number at which two heaps may differ; None if one extends the other.
 
     Roots that shared a heap have one each after a restart, made of mostly the same blocks.
@@ -183,8 +193,8 @@ def _first_difference(first: Heap, second: Heap) -> int | None:
     end = min(stop, start + _COMPARED_VALUES_MAX)
     numbers = np.arange(start, end)
     same = map(_is_same, *[chain.from_iterable(peeked(heap, numbers)) for heap in (first, second)])
-    agreed = start + sum(takewhile(bool, same))
-    return None if agreed >= stop else agreed
+    first_unequal = start + sum(takewhile(bool, same))
+    return None if first_unequal >= stop else first_unequal
 
 
 def _are_known_equal(first: CellChunk, second: CellChunk, one_heap: bool) -> bool:

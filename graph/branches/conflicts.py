@@ -5,6 +5,10 @@
 A merge carries a branch's changes since the *base* into its parent. A revert is run as a merge,
 too: its "branch" is the state before the reverted commits, and its "parent" is the present. A
 *rule* is an index or a constraint.
+
+For example, if a user's ``age`` was 30, the parent has made it 31 and the branch 32, the row has
+the ``kind`` "property", the ``name`` "age", and the values 30, 31 and 32 in ``base``, ``parent``
+and ``branch``.
 """
 
 from collections.abc import Mapping
@@ -118,59 +122,70 @@ class Describer:
         self._views = views
         self._rules = [rules_of(view) for view in views]
         # Maps (is of nodes, label or type) to the properties of its indexes, unique ones first.
-        self._keys: dict[tuple[bool, str], list[tuple[str, ...]]] = {}
+        self._indexed_keys: dict[tuple[bool, str], list[tuple[str, ...]]] = {}
         indexes = [*views.parent.indexes(), *views.branch.indexes()]
         for index in sorted(indexes, key=lambda each: each.constraint is None):
             if index.kind in (UNIQUE, RANGE) and index.properties and not index.has_paths:
                 place = index.entity == NODE, index.label
-                self._keys.setdefault(place, []).append(index.properties)
+                self._indexed_keys.setdefault(place, []).append(index.properties)
 
     def row(self, conflict: Conflict) -> dict[str, Any]:
         """Describe a conflict as a row with the keys ``COLUMNS``."""
         row: dict[str, Any] = dict.fromkeys(COLUMNS)
         row |= {"id": conflict.id, "name": conflict.name, "otherId": conflict.other}
         row |= {"reason": _SENTENCES[conflict.reason], "kind": conflict.reason.value}
-        return row | (self._of_schema if conflict.id is None else self._of_entity)(conflict)
+        if conflict.id is None:
+            return row | self._schema_columns(conflict)
+        return row | self._entity_columns(conflict)
 
-    def _of_schema(self, conflict: Conflict) -> dict[str, Any]:
+    def _schema_columns(self, conflict: Conflict) -> dict[str, Any]:
         """Return the columns for a conflict of a rule, with its three definitions."""
         assert conflict.name is not None and conflict.rule is not None
-        base, _, branch = (rules.get(conflict.name) for rules in self._rules)
-        parent = self._rules[1].get(conflict.rule.name)
+        base_rules, parent_rules, branch_rules = self._rules
+        base = base_rules.get(conflict.name)
+        parent = parent_rules.get(conflict.rule.name)
+        branch = branch_rules.get(conflict.name)
         states = (rule and definition(rule) for rule in (base, parent, branch))
         row: dict[str, Any] = dict(zip(Sides._fields, states, strict=True))
         if conflict.rule.name != conflict.name:
             row["reason"] = _EXCLUDED
         return row | {"entity": "schema", "labels": [conflict.rule.label]}
 
-    def _of_entity(self, conflict: Conflict) -> dict[str, Any]:
+    def _entity_columns(self, conflict: Conflict) -> dict[str, Any]:
         """Return the columns for a conflict of a node or relationship, with its three states."""
         of_nodes = conflict.of_nodes
         # For a duplicate, the parent's column shows the other entity.
-        has_twin = conflict.reason in (Reason.DUPLICATE, Reason.RECREATED)
-        in_parent = conflict.other if has_twin else conflict.id
+        shows_other_entity = conflict.reason in (Reason.DUPLICATE, Reason.RECREATED)
+        in_parent = conflict.other if shows_other_entity else conflict.id
         ids = conflict.id, in_parent, conflict.id
-        found = [_entity(*pair, of_nodes) for pair in zip(self._views, ids, strict=True)]
-        states = [None if each is None else dict(each.properties) for each in found]
+        versions = [_load_entity(*pair, of_nodes) for pair in zip(self._views, ids, strict=True)]
+        states = [None if each is None else dict(each.properties) for each in versions]
         if conflict.reason in (Reason.PROPERTY, Reason.UNRECORDED) and conflict.name:
             states = [(state or {}).get(conflict.name or "") for state in states]
         row: dict[str, Any] = dict(zip(Sides._fields, states, strict=True))
         # Identify the entity by its key in the base, which both sides know. For a constraint
         # conflict the key itself may be the problem, so prefer the branch's state.
-        for entity in found if conflict.rule is None else reversed(found):
+        for entity in versions if conflict.rule is None else reversed(versions):
             if entity is not None:
                 labels = sorted(entity.labels) if isinstance(entity, Node) else [entity.type]
-                row |= {"labels": labels, "key": self._key(conflict, labels, entity.properties)}
+                row |= {
+                    "labels": labels,
+                    "key": self._identifying_properties(conflict, labels, entity.properties),
+                }
                 break
         return row | {"entity": "node" if of_nodes else "relationship"}
 
-    def _key(
+    def _identifying_properties(
         self, conflict: Conflict, labels: list[str], properties: Mapping[str, Any]
     ) -> dict[str, Any]:
         """Choose the properties that best identify an entity."""
         candidates = [
             *([conflict.rule.properties] if conflict.rule and conflict.other is not None else ()),
-            *(keys for label in labels for keys in self._keys.get((conflict.of_nodes, label), ())),
+            *(
+                keys
+                for label in labels
+                for keys in self._indexed_keys.get((conflict.of_nodes, label), ())
+            ),
             *((key,) for key in _USUAL_KEYS),
             tuple(islice(properties, 1)),
         ]
@@ -185,7 +200,7 @@ def in_revert(row: dict[str, Any]) -> dict[str, Any]:
     return renamed | {"kind": kind, "reason": reason}
 
 
-def _entity(view: Root, id: int | None, of_nodes: bool) -> Node | Relationship | None:
+def _load_entity(view: Root, id: int | None, of_nodes: bool) -> Node | Relationship | None:
     assert id is not None, "the conflict is about an entity"
     if of_nodes:
         return view.node(id) if view.has_node(id) else None

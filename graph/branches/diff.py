@@ -73,26 +73,31 @@ class Diff(Struct, frozen=True):
         for name in sorted(before.keys() | after.keys()):
             if before.get(name) != after.get(name):
                 yield DiffRow(before.get(name), after.get(name))
-        for of_nodes, ids in ((True, self.nodes.ids()), (False, self._relationships(old, new))):
-            for page in _light_pages(ids, of_nodes, self.old, self.new):
+        for of_nodes, ids in (
+            (True, self.nodes.ids()),
+            (False, self._relationships_to_compare(old, new)),
+        ):
+            for page in _pages_that_fit(ids, of_nodes, self.old, self.new):
                 sides = entities(old, page, of_nodes), entities(new, page, of_nodes)
                 for change in map(DiffRow, *sides):
                     # ``old`` is ``self.old`` itself if nothing is hidden from the user.
-                    if old is self.old or _contents(change.before) != _contents(change.after):
+                    if old is self.old or _comparable_contents(
+                        change.before
+                    ) != _comparable_contents(change.after):
                         yield change
 
-    def _relationships(self, old: Root, new: Root) -> IntArray:
+    def _relationships_to_compare(self, old: Root, new: Root) -> IntArray:
         """Return the changed relationships, and those of nodes visible in only one view."""
         found = [self.relationships.ids()]
         changed = (*self.nodes.labels.values(), *self.nodes.properties.values())
         if old is not self.old:
             for ids in changed:
-                flipped = ids[old.nodes_alive(ids) != new.nodes_alive(ids)]
-                found += [view.expand(flipped, "both")[1] for view in (old, new)]
+                visible_in_one = ids[old.nodes_alive(ids) != new.nodes_alive(ids)]
+                found += [view.expand(visible_in_one, "both")[1] for view in (old, new)]
         return distinct(np.concatenate(found))
 
 
-def _contents(entity: object) -> object:
+def _comparable_contents(entity: object) -> object:
     """Return an entity's labels and encoded values, for an exact comparison."""
     if not isinstance(entity, (Node, Relationship)):
         return None
@@ -110,8 +115,8 @@ def diff(
     """
     labels = {}
     sides = (old.label_names, old.labels_members), (new.label_names, new.labels_members)
-    for label, found in changed_names(*sides, check):
-        ids = found[new.nodes_alive(found)]
+    for label, candidates in changed_names(*sides, check):
+        ids = candidates[new.nodes_alive(candidates)]
         ids = ids[old.has_label(ids, label) != new.has_label(ids, label)]
         if len(ids):
             labels[label] = ids
@@ -127,18 +132,21 @@ def _entity_diff(
     check: Check,
     keys: Collection[str] | None,
 ) -> EntityDiff:
+    """Compare the existence and the properties of the nodes, or of the relationships."""
     before, after = (r.node_columns if of_nodes else r.relationship_columns for r in (old, new))
     properties = {}
-    for key, found in changed_names((old.key_names, before), (new.key_names, after), check, keys):
-        ids = found[alive(new, found, of_nodes)]
+    for key, candidates in changed_names(
+        (old.key_names, before), (new.key_names, after), check, keys
+    ):
+        ids = candidates[alive(new, candidates, of_nodes)]
         ids = ids[~same_property(old, new, ids, key, of_nodes, check)]
         if len(ids):
             properties[key] = ids
     existence = (old.alive, new.alive) if of_nodes else (old.table, new.table)
     ids = changed_cells(existence[0], existence[1], check, (before.packing, after.packing))
-    were = alive(old, ids, of_nodes)
-    are = alive(new, ids, of_nodes)
-    return EntityDiff(ids[are & ~were], ids[were & ~are], properties, labels)
+    existed = alive(old, ids, of_nodes)
+    exist = alive(new, ids, of_nodes)
+    return EntityDiff(ids[exist & ~existed], ids[existed & ~exist], properties, labels)
 
 
 # Helpers that read either nodes or relationships from a root, as ``of_nodes`` selects.
@@ -149,7 +157,7 @@ def pages(ids: IntArray, rows: int = CHUNK_ROWS) -> Iterator[IntArray]:
     return (ids[start : start + rows] for start in range(0, len(ids), rows))
 
 
-def _light_pages(ids: IntArray, of_nodes: bool, *roots: Root) -> Iterator[IntArray]:
+def _pages_that_fit(ids: IntArray, of_nodes: bool, *roots: Root) -> Iterator[IntArray]:
     """Split ids into batches, which are shorter where entities have large values."""
     while len(page := ids[:CHUNK_ROWS]):
         for root in roots:
@@ -173,7 +181,7 @@ def same_property(
 ) -> BoolArray:
     """Return a mask of the entities whose property ``key`` is the same in both roots."""
     found = [np.empty(0, dtype=np.bool_)]
-    for page in _light_pages(ids, of_nodes, one, other):
+    for page in _pages_that_fit(ids, of_nodes, one, other):
         check()
         found.append(same_values(*(values(root, page, key, of_nodes) for root in (one, other))))
     return np.concatenate(found)

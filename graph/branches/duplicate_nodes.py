@@ -50,30 +50,34 @@ class RevertedNodes(NamedTuple):
             return {}
         # Derive an identity from each candidate's own labels and keys, and add those of real
         # MERGEs.
-        groups: dict[Identity, list[int]] = defaultdict(list)
+        ids_by_identity: dict[Identity, list[int]] = defaultdict(list)
         for node in self._candidates(present, new, check):
             if keys := tuple(sorted(node.properties)):
                 labels = tuple(sorted(node.labels))
-                groups[Identity(True, labels, (_ID,) if _ID in keys else keys)].append(node.id)
-        later = [(identity, np.array(ids)) for identity, ids in groups.items()]
-        later += [(identity, new) for identity in sorted(self.identities) if identity.of_nodes]
+                ids_by_identity[Identity(True, labels, (_ID,) if _ID in keys else keys)].append(
+                    node.id
+                )
+        searches = [(identity, np.array(ids)) for identity, ids in ids_by_identity.items()]
+        searches += [(identity, new) for identity in sorted(self.identities) if identity.of_nodes]
         return dict(
-            pair for identity, ids in later for pair in self._pairs(identity, present, ids, check)
+            pair
+            for identity, ids in searches
+            for pair in self._pairs_with_identity(identity, present, ids, check)
         )
 
-    def _suspects(self, keys: Iterable[str]) -> IntArray:
+    def _reverted_ids(self, keys: Iterable[str]) -> IntArray:
         """The nodes that come back, or whose labels or values of ``keys`` change."""
         created, _, properties, labels = astuple(self.changed)
         changed = (properties[key] for key in keys if key in properties)
         return distinct(np.concatenate([created, *labels.values(), *changed]))
 
-    def _pairs(
+    def _pairs_with_identity(
         self, identity: Identity, present: Root, new: IntArray, check: Check
     ) -> Iterable[tuple[int, int]]:
         """Return (reverted node, later node) for the nodes that have the same ``identity``."""
         _, names, keys = identity
         labels = set(names)
-        ids = self._suspects(keys)
+        ids = self._reverted_ids(keys)
         numbers, label_sets = self.before.label_sets(ids)
         has_id = keys == (_ID,)
         # A reverted node needs all the identity's labels. With an ``id``, some of them are enough.
@@ -84,43 +88,50 @@ class RevertedNodes(NamedTuple):
         ids = ids[np.array(fits, np.bool_)[numbers]]
         if not len(ids):
             return ()
-        new = _labelled(present, new, names)
+        new = _with_all_labels(present, new, names)
         later_by_values = {
-            row: id for id, row in _rows(present, new, keys, check) if None not in row
+            row: id for id, row in _ids_with_values(present, new, keys, check) if None not in row
         }
         matches = {
-            id: row for id, row in _rows(self.before, ids, keys, check) if row in later_by_values
+            id: row
+            for id, row in _ids_with_values(self.before, ids, keys, check)
+            if row in later_by_values
         }
-        ids = _labelled(self.after, np.fromiter(matches, np.int64), names)
-        for id, row in _rows(self.after, ids, keys, check):
+        ids = _with_all_labels(self.after, np.fromiter(matches, np.int64), names)
+        for id, row in _ids_with_values(self.after, ids, keys, check):
             if row == matches[id]:  # the later client has seen both
                 del matches[id]
         return ((id, later_by_values[row]) for id, row in matches.items())
 
     def _candidates(self, present: Root, new: IntArray, check: Check) -> Iterator[Node]:
         """Yield the new nodes each of whose identifying values some reverted node has."""
-        reverted = self._suspects(self.changed.properties)
+        reverted = self._reverted_ids(self.changed.properties)
 
         @cache
-        def known(key: str) -> set[Any]:
-            ids = self._suspects([key]) if key == _ID else reverted
-            return set(_values(self.before, ids, key, check))
+        def reverted_values(key: str) -> set[Any]:
+            ids = self._reverted_ids([key]) if key == _ID else reverted
+            return set(_comparable_values(self.before, ids, key, check))
 
-        names = set[str]().union(*self.before.label_sets(reverted)[1])
-        for some in pages(new):
-            numbers, label_sets = present.label_sets(some)
-            page = some[np.array([not names.isdisjoint(one) for one in label_sets])[numbers]]
+        reverted_labels = set[str]().union(*self.before.label_sets(reverted)[1])
+        for batch in pages(new):
+            numbers, label_sets = present.label_sets(batch)
+            page = batch[
+                np.array([not reverted_labels.isdisjoint(one) for one in label_sets])[numbers]
+            ]
             has_id = ~present.node_property(page, _ID).null_mask()
             fits = np.ones(len(page), dtype=np.bool_)
-            for key, held in present.keys_held(page, of_nodes=True):
-                rows = np.arange(len(page))[held]
+            for key, key_rows in present.keys_held(page, of_nodes=True):
+                rows = np.arange(len(page))[key_rows]
                 # Compare only the ``id`` of a node that has one, and all keys of any other node.
                 rows = rows[fits[rows] & (has_id[rows] == (key == _ID))]
-                fits[rows] = [one in known(key) for one in _values(present, page[rows], key, check)]
+                fits[rows] = [
+                    one in reverted_values(key)
+                    for one in _comparable_values(present, page[rows], key, check)
+                ]
             yield from present.nodes(page[fits])
 
 
-def _labelled(root: Root, ids: IntArray, labels: Iterable[str]) -> IntArray:
+def _with_all_labels(root: Root, ids: IntArray, labels: Iterable[str]) -> IntArray:
     """Return those ``ids`` that exist in ``root`` and have all ``labels``."""
     ids = ids[root.nodes_alive(ids)]
     for label in labels:
@@ -128,15 +139,15 @@ def _labelled(root: Root, ids: IntArray, labels: Iterable[str]) -> IntArray:
     return ids
 
 
-def _rows(
+def _ids_with_values(
     root: Root, ids: IntArray, keys: Iterable[str], check: Check
 ) -> Iterator[tuple[int, tuple[Any, ...]]]:
     """Yield each node with its values of ``keys``."""
-    columns = (_values(root, ids, key, check) for key in keys)
+    columns = (_comparable_values(root, ids, key, check) for key in keys)
     return ((row[0], row[1:]) for row in zip(ids.tolist(), *columns, strict=True))
 
 
-def _values(root: Root, ids: IntArray, key: str, check: Check) -> Iterator[Any]:
+def _comparable_values(root: Root, ids: IntArray, key: str, check: Check) -> Iterator[Any]:
     """Yield the nodes' values in a form that is equal where MERGE finds them equal."""
     for page in pages(ids):
         check()

@@ -55,13 +55,13 @@ class Restoration(NamedTuple):
         if self._undirected:
             sources = np.concatenate([sources, targets])
         targets = targets[np.isin(targets, self.after.relationship_ends(self.replaced)[1])]
-        found = [self.restored[:0]]
+        later_ids = [self.restored[:0]]
         for nodes, direction in ((distinct(sources), "out"), (distinct(targets), "in")):
             for page in pages(nodes[present.nodes_alive(nodes)]):
                 check()
                 ids = present.expand(page, direction)[1]
-                found.append(ids[~self.after.relationships_alive(ids)])
-        return self._duplicates_among(present, np.concatenate(found), check)
+                later_ids.append(ids[~self.after.relationships_alive(ids)])
+        return self._duplicates_among(present, np.concatenate(later_ids), check)
 
     def has_duplicates(self, present: Root, nodes: IntArray, relationships: IntArray) -> bool:
         """Whether any of these new entities of ``present`` is a conflicting duplicate."""
@@ -78,27 +78,30 @@ class Restoration(NamedTuple):
         nodes = distinct(np.concatenate(present.relationship_ends(new)))
         # A later relationship is known by its full shape, which comes first, and by each partial
         # shape that a replaced relationship had, too.
-        moved = {
+        replaced_shapes = {
             shape
             for _, shapes in _shapes(self.after, self.replaced, nodes, check)
             for shape in shapes
         }
-        later = {
+        later_by_shape = {
             shape: id
             for id, shapes in _shapes(present, new, nodes, check)
             for shape in shapes
-            if shape is shapes[0] or shape in moved
+            if shape is shapes[0] or shape in replaced_shapes
         }
         if types := self._undirected:
-            later = {
+            later_by_shape = {
                 (name, target, source): id
-                for (name, source, target), id in later.items()
+                for (name, source, target), id in later_by_shape.items()
                 if None not in (name, source, target) and (name in types or "" in types)
-            } | later
+            } | later_by_shape
         # The shapes are tried in reverse, so that a match of the full shape overwrites the others.
         restored = _shapes(self.before, self.restored, nodes, check)
         return {
-            id: later[shape] for id, shapes in restored for shape in shapes[::-1] if shape in later
+            id: later_by_shape[shape]
+            for id, shapes in restored
+            for shape in shapes[::-1]
+            if shape in later_by_shape
         }
 
 

@@ -28,16 +28,20 @@ from rayft.graph.values.vector import BoolArray, IntArray
 def has_hidden_since(base: Root, parent: Root, restrictions: Restrictions) -> bool:
     """Whether ``parent`` hides an entity or a property that the user can read in ``base``."""
     rules = read_rules(restrictions)
-    then = Visibility(base, rules)
-    now = Visibility(parent, rules)
+    base_visibility = Visibility(base, rules)
+    parent_visibility = Visibility(parent, rules)
     for of_nodes in (True, False):
         entity_rules = rules.nodes if of_nodes else rules.relationships
-        for changed in _changed(base, parent, rules.tested_labels, rules.condition_keys, of_nodes):
+        for changed in _possibly_changed_pages(
+            base, parent, rules.tested_labels, rules.condition_keys, of_nodes
+        ):
             ids = changed[alive(base, changed, of_nodes) & alive(parent, changed, of_nodes)]
-            ids = ids[then.entities(ids, of_nodes)]
-            if not now.allowed(entity_rules, ids, of_nodes).all():
+            ids = ids[base_visibility.entities(ids, of_nodes)]
+            if not parent_visibility.allowed(entity_rules, ids, of_nodes).all():
                 return True
-            if rules.hides_keys[of_nodes] and _hides_value(then, now, ids, of_nodes):
+            if rules.hides_keys[of_nodes] and _hides_value(
+                base_visibility, parent_visibility, ids, of_nodes
+            ):
                 return True
     return False
 
@@ -72,7 +76,7 @@ class ParentStep:
         ):
             ids = changed_cells(old, new, lambda: None, (old.packing, new.packing))
             parts = [ids[~alive(after, ids, of_nodes)]]
-            parts += _changed(before, after, tested, tested, of_nodes)
+            parts += _possibly_changed_pages(before, after, tested, tested, of_nodes)
             ids = distinct(np.concatenate(parts))
             self._entities[of_nodes] = ids[alive(before, ids, of_nodes)]
         self.entity_count = sum(map(len, self._entities.values()))
@@ -81,12 +85,12 @@ class ParentStep:
         """Yield those ``names`` that may have hidden data of ``base`` which is now gone."""
         for of_nodes, all_ids in self._entities.items():
             for ids in pages(all_ids[alive(base, all_ids, of_nodes)]):
-                for name, found in _differences(base, self._before, ids, of_nodes, names):
-                    if _have_lost(base, self._after, found, of_nodes, name).any():
+                for name, changed_ids in _changed_by_name(base, self._before, ids, of_nodes, names):
+                    if _have_lost(base, self._after, changed_ids, of_nodes, name).any():
                         yield name
 
 
-def _differences(
+def _changed_by_name(
     base: Root, parent: Root, ids: IntArray, of_nodes: bool, names: Set[str]
 ) -> Iterator[tuple[str, IntArray]]:
     """Yield labels and keys among ``names``, each with the entities in which it has changed."""
@@ -117,7 +121,7 @@ def _have_lost(
     return lost
 
 
-def _changed(
+def _possibly_changed_pages(
     base: Root, parent: Root, labels: Set[str], keys: Set[str], of_nodes: bool
 ) -> Iterator[IntArray]:
     """Yield pages of the entities in which one of these labels or keys may differ."""
@@ -137,10 +141,15 @@ def _changed(
             yield from pages(ids)
 
 
-def _hides_value(then: Visibility, now: Visibility, ids: IntArray, of_nodes: bool) -> bool:
+def _hides_value(
+    base_visibility: Visibility, parent_visibility: Visibility, ids: IntArray, of_nodes: bool
+) -> bool:
     """Whether one of these entities has a property in the base that is hidden only now."""
-    for key, rows in then.root.keys_held(ids, of_nodes=of_nodes):
+    for key, rows in base_visibility.root.keys_held(ids, of_nodes=of_nodes):
         holders = ids[rows]
-        if (then.keys(holders, key, of_nodes) & ~now.keys(holders, key, of_nodes)).any():
+        if (
+            base_visibility.keys(holders, key, of_nodes)
+            & ~parent_visibility.keys(holders, key, of_nodes)
+        ).any():
             return True
     return False

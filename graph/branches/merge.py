@@ -1,7 +1,10 @@
 """The three-way merge of a branch into its parent.
 
-The branch's changes since ``base`` are applied to the parent, unless the parent has changed the
-same thing in another way:
+The *base* is the parent as it was when the branch began. If the branch has set ``n.age`` and the
+parent ``n.name``, the merge writes the branch's ``age`` to the parent.
+
+In general, the branch's changes since the base are applied to the parent, unless the parent has
+changed the same thing in another way:
 
 =================================================  =============================================
 both have set one property of an entity            a conflict, unless the values are the same
@@ -41,7 +44,6 @@ it supplies all entities of that label or type.
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
-from functools import reduce
 from itertools import islice
 from typing import NamedTuple
 
@@ -164,23 +166,25 @@ def merge(
     nodes = visible.of(changed.nodes, True)
     relationships = visible.of(changed.relationships, False)
     planned = BranchMerge(sides, visible, winner, check, is_revert=assigned is not None)
-    work = _Merger(planned, assigned or Assignments(), has_undone)
-    work.schema()
+    merger = _Merger(planned, assigned or Assignments(), has_undone)
+    merger.schema()
     planned.remembered.sources = merged_changes(
         base.sources, parent.sources, branch.sources, is_revert=planned.is_revert
     )
-    left_out_nodes, left_out_relationships = work.create(nodes, relationships)
-    work.change(relationships, False, left_out_relationships)
-    work.change(nodes, True, left_out_nodes)
+    left_out_nodes, left_out_relationships = merger.create(nodes, relationships)
+    merger.change(relationships, False, left_out_relationships)
+    merger.change(nodes, True, left_out_nodes)
     # The revert may undo an import's merge of source rows into a node. If the past wins, those rows
     # also take away the values that they have set since (``library/provenance.py``).
     if planned.is_revert and winner and winner.side is Side.BRANCH and ROWS in nodes.properties:
-        ids = reduce(lambda ids, root: ids[root.nodes_alive(ids)], sides, nodes.properties[ROWS])
+        ids = nodes.properties[ROWS]
+        for root in sides:
+            ids = ids[root.nodes_alive(ids)]
         for node in ids[~same_property(base, parent, ids, ROWS, True, check)].tolist():
             check()
             unmerge(planned.data, node, sides)
-    work.delete(nodes.deleted, relationships.deleted)
-    confirmed = work.shared
+    merger.delete(nodes.deleted, relationships.deleted)
+    confirmed = merger.shared
     if assigned is not None:  # the revert of this revert will need the same identities
         confirmed = Assignments()
         confirmed.add_read_dependencies(assigned.identities if planned.write_sets else ())
@@ -213,7 +217,7 @@ class _Merger:
         self._data = planned.data
         self._branch_wins = planned.winner is not None and planned.winner.side is Side.BRANCH
 
-    def _conflicts(
+    def _record_conflicts(
         self, reason: Reason, ids: IntArray, of_nodes: bool, key: str | None = None
     ) -> None:
         """Record a conflict for each of ``ids``, unless a side was chosen to win."""
@@ -224,11 +228,11 @@ class _Merger:
     def _deleted_in_parent(self, ids: IntArray, of_nodes: bool) -> BoolArray:
         return alive(self._base, ids, of_nodes) & ~alive(self._parent, ids, of_nodes)
 
-    def _gone(self, of_nodes: bool, *parts: IntArray) -> IntArray:
+    def _ids_deleted_in_parent(self, of_nodes: bool, *parts: IntArray) -> IntArray:
         """Return the given entities that the parent has deleted."""
         return _union(*(ids[self._deleted_in_parent(ids, of_nodes)] for ids in parts))
 
-    def _incident(self, root: Root, nodes: IntArray) -> IntArray:
+    def _relationships_at(self, root: Root, nodes: IntArray) -> IntArray:
         """Return the relationships that ``nodes`` have in ``root``."""
         found = []
         for page in pages(nodes):
@@ -293,7 +297,7 @@ class _Merger:
         branch = self._branch
         # First the nodes, without those that a revert must not restore.
         new_nodes = nodes.created[~parent.nodes_alive(nodes.created)]
-        unwanted = self._unwanted(new_nodes, True)
+        unwanted = self._must_not_be_restored(new_nodes, True)
         wanted = structs.replace(nodes, created=_without(new_nodes, unwanted))
         reverted = RevertedNodes(branch, self._base, wanted, self._assigned.identities)
         duplicated = self._nodes_with_duplicates(reverted)
@@ -305,35 +309,37 @@ class _Merger:
             ~parent.relationships_alive(relationships.created)
         ]
         ends = branch.relationship_ends(new_relationships)
-        gone_relationships = self._gone(False, *relationships.properties.values())
-        gone_nodes = self._gone(True, *ends, *nodes.labels.values(), *nodes.properties.values())
-        self._conflicts(Reason.DELETED_IN_PARENT, gone_relationships, False)
-        self._conflicts(Reason.DELETED_IN_PARENT, gone_nodes, True)
+        gone_relationships = self._ids_deleted_in_parent(False, *relationships.properties.values())
+        gone_nodes = self._ids_deleted_in_parent(
+            True, *ends, *nodes.labels.values(), *nodes.properties.values()
+        )
+        self._record_conflicts(Reason.DELETED_IN_PARENT, gone_relationships, False)
+        self._record_conflicts(Reason.DELETED_IN_PARENT, gone_nodes, True)
         left_out = _union()
         if self._branch_wins:
-            self._bring_back(gone_nodes, gone_relationships)
+            self._restore_from_branch(gone_nodes, gone_relationships)
         else:
             left_out = new_relationships[np.isin(ends, _union(gone_nodes, unwanted)).any(axis=0)]
         # Leave out the relationships whose place a conflicting duplicate has taken.
         if self._is_revert:
-            displaced = self._with_duplicates(
+            displaced = self._displaced_by_duplicates(
                 _without(new_relationships, left_out), relationships, reverted
             )
             left_out = _union(left_out, displaced)
             left_out = _union(
-                left_out, self._unwanted(_without(new_relationships, left_out), False)
+                left_out, self._must_not_be_restored(_without(new_relationships, left_out), False)
             )
             self._data.restores_relationships |= len(left_out) < len(new_relationships)
         else:
             left_out = _union(
-                left_out, self._with_restored_duplicates(_without(new_relationships, left_out))
+                left_out, self._displaced_by_restored(_without(new_relationships, left_out))
             )
         for ids in pages(_without(new_relationships, left_out), _RELATIONSHIPS_PER_STEP):
             self._check()
             copies.create_relationships(self._data, branch, ids, ids, branch.relationship_ends(ids))
         return _union(unwanted, duplicated), left_out
 
-    def _unwanted(self, ids: IntArray, of_nodes: bool) -> IntArray:
+    def _must_not_be_restored(self, ids: IntArray, of_nodes: bool) -> IntArray:
         """Return the entities that a revert must not restore, and record them as conflicts."""
         if self._branch_wins or not self._is_revert:
             return _union()
@@ -341,10 +347,10 @@ class _Merger:
         if of_nodes:  # a node that was loaded again is a duplicate, which a winner can resolve
             is_ruled_out[is_ruled_out] = ~self._have_taken_keys(ids[is_ruled_out])
         unwanted = ids[is_ruled_out | self._assigned.were_deleted(ids, of_nodes)]
-        self._conflicts(Reason.DELETED_IN_PARENT, unwanted, of_nodes)
+        self._record_conflicts(Reason.DELETED_IN_PARENT, unwanted, of_nodes)
         if not self._assigned.is_incomplete:
             return unwanted
-        self._conflicts(Reason.UNRECORDED, _without(ids, unwanted), of_nodes)
+        self._record_conflicts(Reason.UNRECORDED, _without(ids, unwanted), of_nodes)
         return ids
 
     def _have_taken_keys(self, nodes: IntArray) -> BoolArray:
@@ -388,21 +394,21 @@ class _Merger:
             self._planned.add_conflicts(found, len(duplicates))
         return np.array(list(duplicates), dtype=np.int64)
 
-    def _with_duplicates(
+    def _displaced_by_duplicates(
         self, restored: IntArray, changed: EntityDiff, nodes: RevertedNodes
     ) -> IntArray:
         """Return the relationships whose place is taken, and record them as conflicts."""
         if self._branch_wins:
             return _union()
         planned = self._planned
-        replaced = self._gone(False, changed.deleted)
+        replaced = self._ids_deleted_in_parent(False, changed.deleted)
         restoration = Restoration(self._branch, self._base, restored, replaced, nodes)
         duplicates = restoration.duplicates_in(planned.visible.views.parent, self._check)
         left_out = self._record_duplicates(duplicates, False)
         planned.restoration = restoration._replace(restored=_without(restored, left_out))
         return left_out
 
-    def _with_restored_duplicates(self, new: IntArray) -> IntArray:
+    def _displaced_by_restored(self, new: IntArray) -> IntArray:
         """Return the new relationships whose place a restored one has, and record the conflicts."""
         if self._branch_wins or self._has_undone is None or not len(new):
             return _union()
@@ -417,70 +423,83 @@ class _Merger:
         planned.restoration = created._replace(restored=_without(new, left_out))
         return left_out
 
-    def _bring_back(self, nodes: IntArray, relationships: IntArray) -> None:
+    def _restore_from_branch(self, nodes: IntArray, relationships: IntArray) -> None:
         """Restore entities that the parent has deleted, from their state in the branch."""
         branch = self._branch
         data = self._data
-        nodes = self._gone(True, nodes, *branch.relationship_ends(relationships))
+        nodes = self._ids_deleted_in_parent(True, nodes, *branch.relationship_ends(relationships))
         for ids in pages(nodes):
             copies.create_nodes(data, branch, ids)
             copies.copy_properties(data, branch, ids, ids, True)
-        wanted = self._gone(False, relationships, self._incident(branch, nodes))
+        wanted = self._ids_deleted_in_parent(
+            False, relationships, self._relationships_at(branch, nodes)
+        )
         ends = branch.relationship_ends(wanted)
         # A relationship comes back only if both its ends exist or are restored here.
-        missing = _without(self._gone(True, *ends), nodes)
+        missing = _without(self._ids_deleted_in_parent(True, *ends), nodes)
         for ids in pages(wanted[~np.isin(ends, missing).any(axis=0)], _RELATIONSHIPS_PER_STEP):
             copies.create_relationships(data, branch, ids, ids, branch.relationship_ends(ids))
             copies.copy_properties(data, branch, ids, ids, False)
             data.restores_relationships = True
 
-    def _unrecorded(self, ids: IntArray, of_nodes: bool, key: str | None = None) -> IntArray:
+    def _possibly_written_later(
+        self, ids: IntArray, of_nodes: bool, key: str | None = None
+    ) -> IntArray:
         """Return the entities that a later commit may have written, and record the conflicts."""
         if self._branch_wins or not self._assigned.is_incomplete:
             return _union()
         ids = ids[alive(self._parent, ids, of_nodes)]
-        self._conflicts(Reason.UNRECORDED, ids, of_nodes, key)
+        self._record_conflicts(Reason.UNRECORDED, ids, of_nodes, key)
         return ids
 
     def change(self, changed: EntityDiff, of_nodes: bool, left_out: IntArray) -> None:
         """Merge the branch's changes to properties and labels, except for the ids ``left_out``."""
-        base = self._base
-        parent = self._parent
-        branch = self._branch
-        data = self._data
-        # A label has only two states, so both sides cannot have changed it in different ways.
         for label, ids in changed.labels.items():
-            has_in_branch = branch.has_label(ids, label)
-            column = Column(True, "label", label)
-            differs = has_in_branch != parent.has_label(ids, label)
-            self.shared.assign(column, ids[~differs & parent.nodes_alive(ids)])
-            differs &= parent.nodes_alive(ids) & ~np.isin(ids, left_out)
-            if not self._branch_wins:
-                differs &= ~self._assigned.in_column(parent, ids, column)
-                differs &= ~np.isin(ids, self._unrecorded(ids[differs], True))
-            for page in pages(ids[differs & has_in_branch]):
-                data.add_label(page, label)
-            for page in pages(ids[differs & ~has_in_branch]):
-                data.remove_label(page, label)
-        put = data.set_node_property if of_nodes else data.set_relationship_property
-        for key, all_ids in changed.properties.items():
-            ids = _without(all_ids[~self._deleted_in_parent(all_ids, of_nodes)], left_out)
-            column = Column(of_nodes, "property", key)
-            is_shared = same_property(parent, branch, ids, key, of_nodes, self._check)
-            self.shared.assign(column, ids[is_shared])
-            ids = ids[~is_shared]
-            # The two sides now differ. That is a conflict if the parent has changed the value, too.
-            is_conflict = ~same_property(parent, base, ids, key, of_nodes, self._check)
-            if self._is_revert:
-                assigned = self._assigned.in_column(parent, ids, column)
-                is_conflict |= assigned & alive(parent, ids, of_nodes)
-            self._conflicts(Reason.PROPERTY, ids[is_conflict], of_nodes, key)
-            if not self._branch_wins:
-                ids = _without(
-                    ids[~is_conflict], self._unrecorded(ids[~is_conflict], of_nodes, key)
-                )
-            for page in pages(ids):
-                put(page, key, values(branch, page, key, of_nodes))
+            self._merge_label(label, ids, left_out)
+        for key, ids in changed.properties.items():
+            ids = _without(ids[~self._deleted_in_parent(ids, of_nodes)], left_out)
+            self._merge_property(key, ids, of_nodes)
+
+    def _merge_label(self, label: str, ids: IntArray, left_out: IntArray) -> None:
+        """Give ``label`` to those nodes ``ids`` that have it in the branch, and take it from the
+        rest.
+
+        A label has only two states, so both sides cannot have changed it in different ways.
+        """
+        parent = self._parent
+        has_in_branch = self._branch.has_label(ids, label)
+        column = Column(True, "label", label)
+        differs = has_in_branch != parent.has_label(ids, label)
+        self.shared.assign(column, ids[~differs & parent.nodes_alive(ids)])
+        differs &= parent.nodes_alive(ids) & ~np.isin(ids, left_out)
+        # A revert leaves a label alone if a later commit has set it, or may have.
+        if not self._branch_wins:
+            differs &= ~self._assigned.in_column(parent, ids, column)
+            differs &= ~np.isin(ids, self._possibly_written_later(ids[differs], True))
+        for page in pages(ids[differs & has_in_branch]):
+            self._data.add_label(page, label)
+        for page in pages(ids[differs & ~has_in_branch]):
+            self._data.remove_label(page, label)
+
+    def _merge_property(self, key: str, ids: IntArray, of_nodes: bool) -> None:
+        """Copy the branch's values of ``key`` for the entities ``ids``, or record conflicts."""
+        parent = self._parent
+        column = Column(of_nodes, "property", key)
+        is_shared = same_property(parent, self._branch, ids, key, of_nodes, self._check)
+        self.shared.assign(column, ids[is_shared])
+        ids = ids[~is_shared]
+        # The two sides now differ. That is a conflict if the parent has changed the value, too.
+        is_conflict = ~same_property(parent, self._base, ids, key, of_nodes, self._check)
+        if self._is_revert:
+            assigned = self._assigned.in_column(parent, ids, column)
+            is_conflict |= assigned & alive(parent, ids, of_nodes)
+        self._record_conflicts(Reason.PROPERTY, ids[is_conflict], of_nodes, key)
+        if not self._branch_wins:
+            ids = ids[~is_conflict]
+            ids = _without(ids, self._possibly_written_later(ids, of_nodes, key))
+        put = self._data.set_node_property if of_nodes else self._data.set_relationship_property
+        for page in pages(ids):
+            put(page, key, values(self._branch, page, key, of_nodes))
 
     def delete(self, nodes: IntArray, relationships: IntArray) -> None:
         """Add the branch's deletions. Unless it wins, keep what the parent has changed since."""
@@ -491,26 +510,30 @@ class _Merger:
         relationships = relationships[parent.relationships_alive(relationships)]
         if not self._branch_wins:
             # A kept relationship keeps its ends, and a kept node keeps its relationships.
-            kept_relationships = self._held(relationships, False)
-            needed = _union(self._held(nodes, True), *parent.relationship_ends(kept_relationships))
+            kept_relationships = self._kept_by_parent(relationships, False)
+            needed = _union(
+                self._kept_by_parent(nodes, True), *parent.relationship_ends(kept_relationships)
+            )
             stays = np.isin(nodes, needed)
-            kept_relationships = _union(kept_relationships, self._incident(parent, nodes[stays]))
+            kept_relationships = _union(
+                kept_relationships, self._relationships_at(parent, nodes[stays])
+            )
             nodes = nodes[~stays]
             relationships = _without(relationships, kept_relationships)
-        deleted = _union(relationships, self._incident(parent, nodes))
+        deleted = _union(relationships, self._relationships_at(parent, nodes))
         for ids in pages(deleted, _RELATIONSHIPS_PER_STEP):
             self._data.delete_relationships(ids)
         for ids in pages(nodes):
             self._data.delete_nodes(ids)
 
-    def _held(self, deleted: IntArray, of_nodes: bool) -> IntArray:
+    def _kept_by_parent(self, deleted: IntArray, of_nodes: bool) -> IntArray:
         """Return the entities that the branch has deleted and the parent has changed.
 
         They are recorded as conflicts, unless one side was chosen to win.
         """
         changed = _union(*(self._changed_in_parent(ids, of_nodes) for ids in pages(deleted)))
-        self._conflicts(Reason.DELETED_IN_BRANCH, changed, of_nodes)
-        return _union(changed, self._unrecorded(_without(deleted, changed), of_nodes))
+        self._record_conflicts(Reason.DELETED_IN_BRANCH, changed, of_nodes)
+        return _union(changed, self._possibly_written_later(_without(deleted, changed), of_nodes))
 
     def _changed_in_parent(self, ids: IntArray, of_nodes: bool) -> IntArray:
         """Return the entities with changed properties or labels, or with new relationships.
@@ -551,8 +574,11 @@ def lacks_changes(sides: Sides, fork: Root, check: Check) -> bool:
             if not same_property(fork, parent, ids, key, of_nodes, check).all():
                 return True
         for label, ids in entity_diff.labels.items():
-            has = fork.has_label(ids, label)
-            if ((has != base.has_label(ids, label)) & (has != parent.has_label(ids, label))).any():
+            has_in_fork = fork.has_label(ids, label)
+            if (
+                (has_in_fork != base.has_label(ids, label))
+                & (has_in_fork != parent.has_label(ids, label))
+            ).any():
                 return True
     old, ours, theirs, forked = map(rules_of, (*sides, fork))
     names = (name for name in old | theirs if old.get(name) != theirs.get(name))

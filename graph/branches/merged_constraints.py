@@ -20,6 +20,10 @@ constraint.
 A *rule* is a constraint. ``ours`` is the parent's entity, and ``theirs`` the branch's. To *fold* a
 node into another is to make the two one node. ``planned.twins`` pairs the later and the restored
 nodes that a revert must fold.
+
+For example, ``email`` is unique, and each side has created a user with the same address. Without a
+winner, that is a conflict. With one, the two nodes become one. ``check_constraints`` is the entry
+point, and runs after ``merge.merge``.
 """
 
 from collections.abc import Iterator
@@ -68,17 +72,17 @@ def check_constraints(planned: BranchMerge) -> None:
             drop_rule(dropped, index)
     merged.apply(dropped)
     merged.apply(planned.data)
-    found = list(_violations(planned, merged))
+    violations = list(_violations(planned, merged))
     rounds = 0
     while planned.winner is not None and rounds < _ROUNDS_MAX:
-        resolution = _Resolution(planned, planned.winner, merged).of(found, rounds == 0)
+        resolution = _DuplicateResolver(planned, planned.winner, merged).of(violations, rounds == 0)
         if resolution.empty:
             break
         merged.apply(resolution)
-        found = list(_violations(planned, merged))
+        violations = list(_violations(planned, merged))
         rounds = rounds + 1
-    found += _graph_type_violations(planned, merged)
-    planned.add_conflicts(found, len(found))
+    violations += _graph_type_violations(planned, merged)
+    planned.add_conflicts(violations, len(violations))
     # Replace the data by one write set that leads from the parent to the resolved graph.
     if rounds:
         data = merge(parent, parent, merged, planned.check).data
@@ -107,7 +111,7 @@ def _violations(planned: BranchMerge, merged: Root) -> Iterator[Conflict]:
                     if planned.visible.admits([each], rule.properties, of_nodes):
                         yield Conflict(Reason.CONSTRAINT, of_nodes, each, rule.name, rule=rule)
         if rule.indexed:
-            yield from _shared_keys(planned, rule, side, merged, ids)
+            yield from _uniqueness_violations(planned, rule, side, merged, ids)
 
 
 def _graph_type_violations(planned: BranchMerge, merged: Root) -> Iterator[Conflict]:
@@ -149,7 +153,7 @@ def _invalid_rows(rule: ConstraintInfo, columns: list[Vector]) -> list[int] | In
     return [row for row in rows if first_of_other_type(rule.type, column.slice(row, row + 1)) == 0]
 
 
-def _shared_keys(
+def _uniqueness_violations(
     planned: BranchMerge, rule: ConstraintInfo, side: Root, merged: Root, changed: IntArray
 ) -> Iterator[Conflict]:
     """Yield the violations of a uniqueness constraint in ``merged``.
@@ -193,7 +197,7 @@ def _shapes(root: Root, ids: IntArray, ends: Ends) -> Iterator[tuple[int, ...]]:
     return map(tuple, np.column_stack((root.relationship_types(ids), *ends)).tolist())
 
 
-class _Resolution:
+class _DuplicateResolver:
     """Builds a write set that resolves duplicate unique keys in ``merged``.
 
     Each entity takes part in at most one resolution per write set.
@@ -203,7 +207,7 @@ class _Resolution:
         self._planned = planned
         self._winner = winner
         self._merged = merged
-        self._values: dict[tuple[bool, str], dict[int, Any]] = {}
+        self._new_values: dict[tuple[bool, str], dict[int, Any]] = {}
         self._labels: dict[tuple[bool, str], list[int]] = {}  # (whether to add, label) -> node ids
         self._folded: dict[int, int] = {}  # maps each removed duplicate to its surviving node
         self._deleted: list[int] = []  # the relationships to delete
@@ -212,59 +216,60 @@ class _Resolution:
         """Return the write set for one round. The first round folds the twins, if there are any."""
         if is_first and self._planned.twins:
             for duplicate, restored in self._planned.twins.items():
-                self._fold(restored, duplicate, overwrites=False)
+                self._fold_node(restored, duplicate, overwrites=False)
             return self._write_set()
         duplicates = [each for each in conflicts if each.reason is Reason.DUPLICATE]
         # Resolve duplicate relationships first, since combining two nodes gives the moved
         # relationships new ids.
         of_nodes = all(each.of_nodes for each in duplicates)
-        taken = set[int]()
+        resolved_ids = set[int]()
         for _, is_node, theirs, _, ours, rule in duplicates:
             assert ours is not None and theirs is not None and isinstance(rule, ConstraintInfo)
-            if is_node is of_nodes and taken.isdisjoint((ours, theirs)):
+            if is_node is of_nodes and resolved_ids.isdisjoint((ours, theirs)):
                 self._planned.check()
-                taken.update((ours, theirs))
+                resolved_ids.update((ours, theirs))
                 self._resolve(rule, ours, theirs)
         return self._write_set()
 
     def _resolve(self, rule: ConstraintInfo, ours: int, theirs: int) -> None:
         """Make the losing entity of one duplicate give way, as the module's table describes."""
-        (_, parent, branch), of_nodes = self._planned.sides, rule.entity == NODE
+        _, parent, branch = self._planned.sides
+        of_nodes = rule.entity == NODE
         parent_wins = self._winner.side is Side.PARENT
         side, winner, loser = (parent, ours, theirs) if parent_wins else (branch, theirs, ours)
         # The loser exists on the winning side, too, and takes the key that it has there.
         if side.is_member(rule, loser):
             held = (side.node_properties if of_nodes else side.relationship_properties)(loser)
             for key in rule.properties:
-                self._values.setdefault((of_nodes, key), {})[loser] = held.get(key)
+                self._new_values.setdefault((of_nodes, key), {})[loser] = held.get(key)
         elif not of_nodes:
             self._deleted.append(loser)
         # On the winning side the loser lacks the constraint's label, so it loses that label.
         elif side.has_node(loser):
             self._labels.setdefault((False, rule.label), []).append(loser)
         elif parent.has_node(winner):
-            self._fold(loser, winner, overwrites=False)
+            self._fold_node(loser, winner, overwrites=False)
         else:  # keep the parent's node, since the parent's clients know its id
-            self._fold(winner, loser, overwrites=True)
+            self._fold_node(winner, loser, overwrites=True)
 
-    def _fold(self, source: int, target: int, *, overwrites: bool) -> None:
+    def _fold_node(self, source: int, target: int, *, overwrites: bool) -> None:
         """Plan to move the labels and properties of ``source`` to ``target``, and to delete it.
 
         With ``overwrites``, the values of ``source`` win. Nothing is planned if any of it is
         hidden.
         """
-        going = self._merged.node(source)
-        staying = self._merged.node(target)
-        if not self._planned.visible.admits([source, target], going.properties, True):
+        removed_node = self._merged.node(source)
+        surviving_node = self._merged.node(target)
+        if not self._planned.visible.admits([source, target], removed_node.properties, True):
             return
         self._folded[source] = target
-        for key, value in going.properties.items():
-            if overwrites or key not in staying.properties:
-                self._values.setdefault((True, key), {})[target] = value
-        for label in going.labels:
+        for key, value in removed_node.properties.items():
+            if overwrites or key not in surviving_node.properties:
+                self._new_values.setdefault((True, key), {})[target] = value
+        for label in removed_node.labels:
             self._labels.setdefault((True, label), []).append(target)
 
-    def _duplicates(self, nodes: IntArray) -> set[tuple[int, ...]]:
+    def _later_relationship_shapes(self, nodes: IntArray) -> set[tuple[int, ...]]:
         """The shapes of the later relationships at some nodes, if they win against a revert."""
         if not self._planned.is_revert or self._winner.side is Side.BRANCH:
             return set()
@@ -277,9 +282,9 @@ class _Resolution:
         """Turn the planned changes into a write set."""
         data = WriteSet(allows_nested=True)
         merged = self._merged
-        for (of_nodes, key), given in self._values.items():
+        for (of_nodes, key), value_by_id in self._new_values.items():
             put = data.set_node_property if of_nodes else data.set_relationship_property
-            put(np.array(list(given)), key, Vector.objects(list(given.values())))
+            put(np.array(list(value_by_id)), key, Vector.objects(list(value_by_id.values())))
         for (adds, label), nodes in self._labels.items():
             (data.add_label if adds else data.remove_label)(np.array(nodes), label)
         if self._deleted:
@@ -288,14 +293,16 @@ class _Resolution:
             # Copy each relationship of a folded node to the surviving node, unless a later one has
             # that shape already. Then delete the old relationships and the folded nodes.
             folded, survivors = map(np.array, zip(*sorted(self._folded.items()), strict=True))
-            taken = self._duplicates(survivors)
+            existing_shapes = self._later_relationship_shapes(survivors)
             allocator = self._winner.ids
             for ids in pages(distinct(merged.expand(folded, "both")[1])):
                 starts, ends = (each.copy() for each in merged.relationship_ends(ids))
                 for nodes_at in (starts, ends):
                     moved = among(nodes_at, folded)
                     nodes_at[moved] = survivors[np.searchsorted(folded, nodes_at[moved])]
-                rows = np.array([one not in taken for one in _shapes(merged, ids, (starts, ends))])
+                rows = np.array(
+                    [one not in existing_shapes for one in _shapes(merged, ids, (starts, ends))]
+                )
                 copy_relationships(data, merged, ids[rows], (starts[rows], ends[rows]), allocator)
                 data.delete_relationships(ids)
             data.delete_nodes(folded)

@@ -1,4 +1,8 @@
-"""Summarizes the changes made in a branch, so that two copies of the branch can be compared."""
+"""Summarizes the changes made in a branch, so that two copies of the branch can be compared.
+
+``base`` is the parent as it was when the branch began. Two copies have the same ``work_state`` if
+they differ from their bases in the same way, in data, schema and triggers.
+"""
 
 import hashlib
 
@@ -12,9 +16,9 @@ from rayft.graph.storage.store import Root
 def work_state(base: Root, branch: Root, check: Check = lambda: None) -> str:
     """A digest of a branch's diff and of its own triggers; ``UNCHANGED`` if it has neither."""
     state = Reviewer(None, True, check).state(diff(base, branch, check))
-    held = branch.triggers.by_name
+    branch_triggers = branch.triggers.by_name
     triggers = [
-        (name, held[name].definition if name in held else None)
+        (name, branch_triggers[name].definition if name in branch_triggers else None)
         for name in differing_triggers(base, branch)
     ]
     if not triggers:

@@ -5,6 +5,10 @@ schema, and has created no conflicting duplicate of an entity that comes back. I
 after the parent's new writes. Applying a large merge to the newer parent would repeat the work. So
 the parent's few changes are applied to the merged root instead, as for any long write
 (``storage/write_fork.py``).
+
+A *write set* is a list of changes, and its *conflict keys* are numbers that stand for the entities
+that it changes. A *conflicting duplicate* is a later entity that has taken the place of one which a
+revert restores. A ``Root`` is one version of a graph.
 """
 
 import numpy as np
@@ -48,24 +52,28 @@ class PreparedMerge(Struct):
             return False
         # Compute what the parent has changed since ``start``, as write sets.
         try:
-            missed = merge(self.start, self.start, parent).write_sets
+            parent_changes = merge(self.start, self.start, parent).write_sets
         except LimitError:
             return False
         # The merge is outdated if those changes conflict with its own (``conflict_keys.py``).
-        theirs = [opposite(_ascending(conflict_keys(write_set))) for write_set in missed]
-        if any(among(each, _ascending(own)).any() for each in theirs for own in self.keys):
+        conflicting_keys = [
+            opposite(_ascending(conflict_keys(write_set))) for write_set in parent_changes
+        ]
+        if any(
+            among(each, _ascending(own)).any() for each in conflicting_keys for own in self.keys
+        ):
             return False
         nodes, relationships = _created(self.write_sets)
         if parent.nodes_alive(nodes).any() or parent.relationships_alive(relationships).any():
             return False  # another revert has restored them
         if self.restoration is not None and self.restoration.has_duplicates(
-            parent, *_created(missed)
+            parent, *_created(parent_changes)
         ):
             return False
         if self.merged is not None:
             sources = tuple(change for each in self.write_sets for change in each.sources)
             fork = WriteFork(self.merged, WriteSet(sources=sources))
-            fork.catch_up(missed)
+            fork.catch_up(parent_changes)
             self.merged = root = fork.in_place_of(parent)
             # The fork caught up through a diff, which omits projections and the ids of entities
             # that were created and deleted again. Take both from the parent.

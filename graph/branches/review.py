@@ -3,6 +3,10 @@
 The state is a digest of the rows, and of nothing else. So it is the same on every server, and after
 a restart or a move, and it reveals nothing that is hidden from the user. A merge that names a state
 computes it again, from the graphs that it merges.
+
+So a user can review a branch, and then merge exactly what was reviewed: if anybody has changed the
+branch in between, the state differs. An *import checkpoint* is a node in which a bulk load records
+its progress, and a *rule* is an index or a constraint.
 """
 
 import hashlib
@@ -42,9 +46,8 @@ class Reviewer(NamedTuple):
             if number % _ROWS_PER_CHECK == 0:
                 self.check()
             is_shown = self.sees_schema or not isinstance(row.before or row.after, Rule)
-            if is_shown and not all(
-                _is_import_checkpoint(side) for side in row if side is not None
-            ):
+            sides = (side for side in row if side is not None)
+            if is_shown and not all(map(_is_import_checkpoint, sides)):
                 yield row
 
     def count(self, changed: Diff) -> int:
@@ -69,13 +72,13 @@ class Reviewer(NamedTuple):
         """
         if self.restrictions is not None and self.restrictions.hides:
             return 0
-        rest = diff(parent, changed.new, self.check)
+        still_different = diff(parent, changed.new, self.check)
         before, after, present = map(rules_of, (changed.old, changed.new, parent))
         names = before | after if self.sees_schema else {}
         # The rules that the diff changes, and that the parent has in their new form already.
         rules = sum(before.get(name) != after.get(name) == present.get(name) for name in names)
-        nodes = without(changed.nodes.ids(), rest.nodes.ids())
-        relationships = without(changed.relationships.ids(), rest.relationships.ids())
+        nodes = without(changed.nodes.ids(), still_different.nodes.ids())
+        relationships = without(changed.relationships.ids(), still_different.relationships.ids())
         for label in CHECKPOINT_LABELS:
             nodes = nodes[~changed.old.has_label(nodes, label)]
         return rules + len(nodes) + len(relationships)

@@ -28,7 +28,7 @@ from rayft.graph.storage.stored.chunk_directories import Unopened
 from rayft.graph.storage.writes.index_maintenance import FILL_ROWS_MAX
 
 # The overhead in bytes of the Python objects for a chunk or group, an edit, and a dictionary slot.
-_PIECE_BYTES = 400
+_OBJECT_OVERHEAD_BYTES = 400
 _EDIT_BYTES = 120
 _SLOT_BYTES = 40
 
@@ -78,7 +78,7 @@ def _held_segments(root: Root) -> set[Segment]:
     return {part.segment for part in parts if part.segment.head.held}
 
 
-def _own_chunks[T](
+def _unshared_chunks[T](
     old: dict[int, T] | ChunkMap[T], new: dict[int, T] | ChunkMap[T]
 ) -> tuple[int, list[tuple[T | None, T]]]:
     """Return the bytes of the mapping ``new``, and (old, new) pairs of its unshared chunks."""
@@ -97,24 +97,26 @@ def _table_bytes(old: CellTable[Any], new: CellTable[Any]) -> int:
     size = sum([_array_bytes(old.arrays.get(name), array) for name, array in arrays])
     if old.sparse is new.sparse:
         return size
-    listed, pairs = _own_chunks(old.sparse.chunks, new.sparse.chunks)
-    for other, chunk in pairs:
-        size += _PIECE_BYTES + CELL_BYTES * chunk.edit_count
-        if chunk.rows.extent is None and (other is None or other.rows is not chunk.rows):
+    mapping_bytes, pairs = _unshared_chunks(old.sparse.chunks, new.sparse.chunks)
+    for old_chunk, chunk in pairs:
+        size += _OBJECT_OVERHEAD_BYTES + CELL_BYTES * chunk.edit_count
+        if chunk.rows.extent is None and (old_chunk is None or old_chunk.rows is not chunk.rows):
             size += CELL_BYTES * chunk.rows.size
-    return size + listed
+    return size + mapping_bytes
 
 
 def _array_bytes(old: Chunked | None, new: Chunked) -> int:
     if old is new:
         return 0
-    size, pairs = _own_chunks({} if old is None else old.chunks, new.chunks)
-    for other, chunk in pairs:
+    size, pairs = _unshared_chunks({} if old is None else old.chunks, new.chunks)
+    for old_chunk, chunk in pairs:
         if not chunk.is_read:
             continue
         patch, arrays = chunk.layers()
-        size += _PIECE_BYTES + (0 if patch is None else patch.size_bytes)
-        is_borrowed = other is not None and other.is_read and other.layers()[1] is arrays
+        size += _OBJECT_OVERHEAD_BYTES + (0 if patch is None else patch.size_bytes)
+        is_borrowed = (
+            old_chunk is not None and old_chunk.is_read and old_chunk.layers()[1] is arrays
+        )
         if chunk.extent is None and not is_borrowed:
             size += sum(array.nbytes for array in arrays if array.base is None or _is_copy(array))
     return size
@@ -128,10 +130,13 @@ def _is_copy(array: object) -> bool:
 def _adjacency_bytes(old: Adjacency, new: Adjacency) -> int:
     if old is new:
         return 0
-    (before, _), (groups, buffered_bytes) = old.unbuffered(), new.unbuffered()
-    size, pairs = _own_chunks(before, groups)
+    before, _ = old.unbuffered()
+    groups, buffered_bytes = new.unbuffered()
+    size, pairs = _unshared_chunks(before, groups)
     size += buffered_bytes
-    for other, group in pairs:
-        size += _PIECE_BYTES + _EDIT_BYTES * group.latest_count
-        size += sum(run.heap_bytes for run in group.runs if other is None or run not in other.runs)
+    for old_group, group in pairs:
+        size += _OBJECT_OVERHEAD_BYTES + _EDIT_BYTES * group.latest_count
+        size += sum(
+            run.heap_bytes for run in group.runs if old_group is None or run not in old_group.runs
+        )
     return size

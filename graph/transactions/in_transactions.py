@@ -20,9 +20,9 @@ rows an inner ``BatchedStatement`` runs, whose steps are passed to the caller
 For example, ``UNWIND $rows AS r CALL (r) { CREATE (:N) } IN TRANSACTIONS RETURN count(*)`` has
 three *pieces*. The first (UNWIND) is the *source* of the rows. The second is the *body*, which runs
 once for each *batch* of those rows. The last (RETURN) runs once, on the output of all batches. A
-*step* is one transaction that the caller runs. A *held* step keeps its output rows as vectors, for
-the next piece. A ``Shape`` is a statement with its cached plans, and a ``Chunk`` is some rows in
-columns.
+*step* is one transaction that the caller runs. An *intermediate* step (``held``) keeps its output
+rows as vectors, for the next piece. A ``Shape`` is a statement with its cached plans, and a
+``Chunk`` is some rows in columns.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -136,17 +136,17 @@ class _RowBatcher:
     def __init__(self, chunks: Iterator[Chunk], names: tuple[str, ...]) -> None:
         self._chunks = chunks
         self._names = names
-        self._left: Chunk | None = None
+        self._leftover: Chunk | None = None
 
     def take(self, count: int) -> Chunk | None:
         """The next ``count`` rows, or as many as there are; ``None`` at the end."""
         taken: list[Chunk] = []
         while count:
-            chunk = self._left or next(self._chunks, None)
+            chunk = self._leftover or next(self._chunks, None)
             if chunk is None:
                 break
             part = chunk if chunk.length <= count else chunk.slice(0, count)
-            self._left = None if part is chunk else chunk.slice(count, chunk.length)
+            self._leftover = None if part is chunk else chunk.slice(count, chunk.length)
             taken.append(Chunk({n: part.columns[n] for n in self._names}, part.length))
             count -= part.length
         return concat_chunks(taken) if taken else None
@@ -170,7 +170,7 @@ class BatchedStatement:
         """Start a run. The literals that were extracted from the text join ``parameters``."""
         self.batches = self.steps = 0
         self._parameters: Mapping[str, Any] = {**parameters, **prepared.literals}
-        self._missing = prepared.shape.analysed.parameters - self._parameters.keys()
+        self._missing_parameters = prepared.shape.analysed.parameters - self._parameters.keys()
         self._inner_statement = partial(BatchedStatement, now=now, random=random, limits=limits)
         # Runs the current ``apoc.periodic`` call, if one is in progress.
         self._inner: BatchedStatement | None = None
@@ -188,11 +188,11 @@ class BatchedStatement:
         self._restrictions = limits.restrictions
         self._counters = Counters()
         self._result: Result | None = None
-        self._at = 0  # the piece that is being run
-        self._held: list[Chunk] = []  # the output rows of the batched subquery so far
+        self._piece_index = 0  # the piece that is being run
+        self._output_rows: list[Chunk] = []  # the output rows of the batched subquery so far
         self._source: _RowBatcher | None = None
         self._body: PieceExecutable | None = None
-        self._argument = ONE_ROW  # the input rows of the current batch or the next piece
+        self._input_rows = ONE_ROW  # the input rows of the current batch or the next piece
         self._stopped = False  # a batch has failed under ON ERROR BREAK
         # The rows per batch. It is 0 until the first batch of a piece evaluates it.
         self._size = 0
@@ -206,7 +206,9 @@ class BatchedStatement:
     @property
     def is_concurrent(self) -> bool:
         """Whether ``next_concurrent`` may find a batch to follow the last step."""
-        is_batched = self._inner is None and self._pieces[self._at].piece.batches is not None
+        is_batched = (
+            self._inner is None and self._pieces[self._piece_index].piece.batches is not None
+        )
         return is_batched and self._concurrency > 1
 
     # ----------------------------------------------------------------- what to run
@@ -220,24 +222,24 @@ class BatchedStatement:
         Raises:
             GraphError: reading the rows of the next batch has failed, or a parameter is missing.
         """
-        if self._missing:
-            raise missing_parameter(*self._missing)
-        root = partial(self._seen, root)
+        if self._missing_parameters:
+            raise missing_parameter(*self._missing_parameters)
+        root = partial(self._visible_graph, root)
         # Ask the current piece for a step. A piece that has none left gives way to the next one.
         while True:
-            shape = self._pieces[self._at]
+            shape = self._pieces[self._piece_index]
             call = call_columns(shape.piece.clauses)
             if call is not None:
-                step = self._next_of_call(*call, root)
+                step = self._next_step_of_call(*call, root)
             elif shape.piece.batches is not None:
                 step = self._next_batch(shape, shape.piece.batches)
-            elif self._at == len(self._pieces) - 1:
-                return self._rest(shape, root)
+            elif self._piece_index == len(self._pieces) - 1:
+                return self._final_step(shape, root)
             else:
                 step = self._begin(shape, root())
             if step is not None:
                 return step
-            self._at += 1
+            self._piece_index += 1
 
     def next_concurrent(self, uncommitted: int) -> BatchStep | None:
         """A further batch of ``IN n CONCURRENT TRANSACTIONS``, or ``None`` if none may begin now.
@@ -250,22 +252,22 @@ class BatchedStatement:
             return None
         if (chunk := self._source.take(self._size)) is None:
             return None
-        self._argument = chunk
-        return self._held_step(self._pieces[self._at])
+        self._input_rows = chunk
+        return self._intermediate_step(self._pieces[self._piece_index])
 
-    def _seen(self, root: Callable[[], Root]) -> Root:
+    def _visible_graph(self, root: Callable[[], Root]) -> Root:
         """Return the committed graph as this statement's user may see it."""
         return restricted(root(), self._restrictions, writes=False)
 
     def _planned(self, shape: Shape, root: Root) -> Executable:
         return supervised(self._budget.check, partial(shape.executable, root))
 
-    def _rows_of(self, shape: Shape, root: Root) -> _RowBatcher:
+    def _stream_rows(self, shape: Shape, root: Root) -> _RowBatcher:
         """Stream the rows of a read-only statement fragment, all from the snapshot ``root``."""
         values = RunValues(self._parameters, self._context.now)
         executable = supervised(self._budget.check, partial(shape.fitting, root, values))
         context = replace(self._context.without_cache(), root=root)
-        execution = Execution(context, self._budget, self._argument, self._chunk_rows)
+        execution = Execution(context, self._budget, self._input_rows, self._chunk_rows)
         return _RowBatcher(executable.operator.stream(execution), executable.fields)
 
     def _begin(self, shape: PieceShape, root: Root) -> BatchStep | None:
@@ -273,22 +275,22 @@ class BatchedStatement:
 
         If the piece writes, it needs its own transaction, and is returned as a step.
         """
-        body = self._planned(self._pieces[self._at + 1], root)
+        body = self._planned(self._pieces[self._piece_index + 1], root)
         assert isinstance(body, PieceExecutable)
         self._body = body
         self._stopped = False
         self._size = 0
         if writes(self._planned(shape, root).plan):
-            return self._held_step(shape)
-        self._source = self._rows_of(shape, root)
+            return self._intermediate_step(shape)
+        self._source = self._stream_rows(shape, root)
         return None
 
-    def _held_step(self, shape: PieceShape) -> BatchStep:
-        """Return a step that runs a piece on ``_argument``, and keeps its output as vectors."""
-        step = replace(self._prepared, shape=shape, fields=(), argument=self._argument, held=True)
+    def _intermediate_step(self, shape: PieceShape) -> BatchStep:
+        """Return a step that runs a piece on ``_input_rows``, and keeps its output as vectors."""
+        step = replace(self._prepared, shape=shape, fields=(), argument=self._input_rows, held=True)
         return BatchStep(step, False)
 
-    def _next_of_call(
+    def _next_step_of_call(
         self, arguments: str, outcome: str, root: Callable[[], Root]
     ) -> BatchStep | None:
         """Return the next step of an ``apoc.periodic`` call, which runs once per input row.
@@ -301,27 +303,27 @@ class BatchedStatement:
             if self._inner is None:
                 row = self._source.take(1)
                 if row is None:
-                    self._hand_on()
+                    self._pass_rows_to_next_piece()
                     return None
-                self._argument = row
-                self._inner = self._unfolded(boxed(row.columns[arguments])[0])
+                self._input_rows = row
+                self._inner = self._start_periodic_call(boxed(row.columns[arguments])[0])
             inner = self._inner
             step = inner.next(root)
             assert step is not None, "an unfolded call ends with RETURN"
             if not step.final:
                 return step
             # The inner statement's final RETURN only sums up its batches, so it is evaluated here.
-            summary = inner._rows_of(step.prepared.shape, root()).take(1)
+            summary = inner._stream_rows(step.prepared.shape, root()).take(1)
             assert summary is not None, "an aggregation without keys gives a row"
             value = [
                 boxed(summary.columns["found"])[0],
                 statistics_of_batches(asdict(inner._counters)),
             ]
-            columns = {**self._argument.columns, outcome: Vector.objects([value])}
-            self._hold(Chunk({name: columns[name] for name in self._body.fields}, 1))
+            columns = {**self._input_rows.columns, outcome: Vector.objects([value])}
+            self._add_output(Chunk({name: columns[name] for name in self._body.fields}, 1))
             self._inner = None
 
-    def _unfolded(self, call: list[Any]) -> BatchedStatement:
+    def _start_periodic_call(self, call: list[Any]) -> BatchedStatement:
         """Start the batched statement that one periodic call with the arguments ``call`` means."""
         assert self._prepared.shape.unfold is not None
         shape, unfolded = self._prepared.shape.unfold(call, self._context)
@@ -330,39 +332,39 @@ class BatchedStatement:
         inner._until_zero = unfolded.until_zero
         # Skip the up-front check for missing parameters. A batch that lacks one fails by itself,
         # and the call reports that failure.
-        inner._missing = frozenset()
+        inner._missing_parameters = frozenset()
         return inner
 
     def _next_batch(self, shape: PieceShape, batches: InTransactions) -> BatchStep | None:
         """Return the step for the next batch of a body, or None when its input is used up."""
         assert self._source is not None
         if not self._size:
-            self._size = self._positive(batches.rows, _ROWS_DEFAULT)
-            self._concurrency = self._positive(batches.concurrency, 1)
+            self._size = self._positive_integer(batches.rows, _ROWS_DEFAULT)
+            self._concurrency = self._positive_integer(batches.concurrency, 1)
         while (chunk := self._source.take(self._size)) is not None:
-            self._argument = chunk
+            self._input_rows = chunk
             if not self._stopped:
-                return self._held_step(shape)
+                return self._intermediate_step(shape)
             # After ON ERROR BREAK, the remaining batches do not run, but their rows are passed on.
-            self._keep_nulls(batches, _status(False, False, None, None))
-        self._hand_on()
+            self._add_rows_of_failed_batch(batches, _status_map(False, False, None, None))
+        self._pass_rows_to_next_piece()
         return None
 
-    def _hand_on(self) -> None:
+    def _pass_rows_to_next_piece(self) -> None:
         """Make the output rows of the batched subquery the input of the next piece."""
-        self._argument = concat_chunks(self._held) if self._held else Chunk({}, 0)
-        self._held = []
+        self._input_rows = concat_chunks(self._output_rows) if self._output_rows else Chunk({}, 0)
+        self._output_rows = []
 
-    def _rest(self, shape: PieceShape, root: Callable[[], Root]) -> BatchStep | None:
+    def _final_step(self, shape: PieceShape, root: Callable[[], Root]) -> BatchStep | None:
         """Return the step of the last piece; None if it has no clauses or has run already."""
         if not shape.piece.clauses or self._result is not None:
             return None
         kind = "write" if writes(self._planned(shape, root()).plan) else "read"
         return BatchStep(
-            replace(self._prepared, shape=shape, kind=kind, argument=self._argument), True
+            replace(self._prepared, shape=shape, kind=kind, argument=self._input_rows), True
         )
 
-    def _positive(self, expression: Expression | None, default: int) -> int:
+    def _positive_integer(self, expression: Expression | None, default: int) -> int:
         """Evaluate a batch size or a concurrency, which must be a positive integer."""
         if expression is None:
             return default
@@ -381,7 +383,7 @@ class BatchedStatement:
             self._counters.add(result.counters)
         self._context.notify(result.met)
         self.steps += 1
-        if self._at == len(self._pieces) - 1:
+        if self._piece_index == len(self._pieces) - 1:
             self._result = result
             return
         self.batches += 1
@@ -394,16 +396,16 @@ class BatchedStatement:
             Chunk(dict(zip(result.fields, vectors, strict=True)), length)
             for length, vectors in held
         ]
-        batches = self._pieces[self._at].piece.batches
+        batches = self._pieces[self._piece_index].piece.batches
         if batches is None:  # the step ran the writing clauses before an apoc.periodic call
             self._source = _RowBatcher(iter(chunks), result.fields)
-            self._at += 1
+            self._piece_index += 1
             return
         for chunk in chunks:
             # A batch that returns 0 is the last one, so empty the source.
             if self._until_zero is not None and not chunk.columns[self._until_zero].to_list()[0]:
                 self._source = _RowBatcher(iter(()), ())
-            self._keep(chunk, batches, _status(True, True, name, None))
+            self._add_batch_output(chunk, batches, _status_map(True, True, name, None))
 
     def failed(self, error: GraphError, name: str) -> None:
         """Record that the current step has failed and changed nothing.
@@ -415,11 +417,11 @@ class BatchedStatement:
         if self._inner is not None:
             self._inner.failed(error, name)
             return
-        batches = self._pieces[self._at].piece.batches
+        batches = self._pieces[self._piece_index].piece.batches
         if batches is None or batches.on_error == "fail" or error.code in (TERMINATED, TIMED_OUT):
             raise error
         self._stopped = batches.on_error == "break"
-        self._keep_nulls(batches, _status(True, False, name, error.message))
+        self._add_rows_of_failed_batch(batches, _status_map(True, False, name, error.message))
 
     def ended(self, error: GraphError) -> GraphError:
         """Extend the error that aborts a batched statement to say what stays committed.
@@ -447,40 +449,44 @@ class BatchedStatement:
 
     def notifications(self, root: Root) -> tuple[Notification, ...]:
         """The statement's notifications, based on the current state of the graph."""
-        seen = self._seen(lambda: root)
+        visible = self._visible_graph(lambda: root)
         has_remarks = self._prepared.shape.remarks
-        return notifications_of(self._prepared, seen, is_empty(seen)) if has_remarks else ()
+        return notifications_of(self._prepared, visible, is_empty(visible)) if has_remarks else ()
 
     # ----------------------------------------------------------------- rows for the next piece
 
-    def _keep_nulls(self, batches: InTransactions, status: dict[str, Any]) -> None:
+    def _add_rows_of_failed_batch(self, batches: InTransactions, status: dict[str, Any]) -> None:
         """Pass on the input rows of a failed batch, with nulls in the body's output columns."""
         assert self._body is not None
-        columns = dict(self._argument.columns)
+        columns = dict(self._input_rows.columns)
         for name, kind in self._body.nulls:
-            columns[name] = Vector.nulls(kind, self._argument.length)
+            columns[name] = Vector.nulls(kind, self._input_rows.length)
         wanted = {name: columns[name] for name in self._body.fields}
-        self._keep(Chunk(wanted, self._argument.length), batches, status)
+        self._add_batch_output(Chunk(wanted, self._input_rows.length), batches, status)
 
-    def _keep(self, chunk: Chunk, batches: InTransactions, status: dict[str, Any]) -> None:
+    def _add_batch_output(
+        self, chunk: Chunk, batches: InTransactions, status: dict[str, Any]
+    ) -> None:
         """Pass on a batch's output rows, with a status column if REPORT STATUS asks for one."""
-        if not self._pieces[self._at + 1].piece.clauses and self._at + 2 == len(self._pieces):
+        if not self._pieces[self._piece_index + 1].piece.clauses and self._piece_index + 2 == len(
+            self._pieces
+        ):
             return  # no later clause uses the rows
         if batches.status is not None:
             column = Vector.objects([status] * chunk.length)
             chunk = Chunk({**chunk.columns, batches.status: column}, chunk.length)
-        self._hold(chunk)
+        self._add_output(chunk)
 
-    def _hold(self, chunk: Chunk) -> None:
+    def _add_output(self, chunk: Chunk) -> None:
         """Keep rows for the next piece. Rows without columns are only counted."""
         if chunk.columns:
             self._budget.charge(chunk_bytes(chunk))
-        elif self._held:
-            chunk = Chunk({}, self._held.pop().length + chunk.length)
-        self._held.append(chunk)
+        elif self._output_rows:
+            chunk = Chunk({}, self._output_rows.pop().length + chunk.length)
+        self._output_rows.append(chunk)
 
 
-def _status(
+def _status_map(
     started: bool, committed: bool, name: str | None, message: str | None
 ) -> dict[str, Any]:
     """Build the map that REPORT STATUS returns."""

@@ -147,14 +147,14 @@ class _Anchor:
     def has_one_of(self, ids: IntArray, start: Root) -> bool:
         """Whether any of the nodes ``ids`` belongs to this anchor in ``start``."""
         ids = ids[start.has_label(ids, self.label)]
-        return bool(len(ids)) and self._meets(start.node_property(ids, self.key))
+        return bool(len(ids)) and self._has_any_value(start.node_property(ids, self.key))
 
     def may_gain_by(self, step: w.Operation, start: Root) -> bool:
         """Whether a write may add a node to these."""
         match step:
             case w.CreateNodes() if self.label in step.labels and self.key in step.properties:
-                return self._meets(step.properties[self.key])
-            case w.SetNodeProperty() if step.key == self.key and self._meets(step.values):
+                return self._has_any_value(step.properties[self.key])
+            case w.SetNodeProperty() if step.key == self.key and self._has_any_value(step.values):
                 # A node that is newer than ``start`` may have any label.
                 has_new = not start.nodes_alive(step.ids).all()
                 return has_new or bool(start.has_label(step.ids, self.label).any())
@@ -162,7 +162,7 @@ class _Anchor:
                 return step.label == self.label
         return False
 
-    def _meets(self, values: Vector) -> bool:
+    def _has_any_value(self, values: Vector) -> bool:
         """Whether any of ``values`` is one of the anchor's. Too many to compare count as a hit."""
         is_large = len(values) > _ANCHOR_VALUES_MAX
         return is_large or not self.values.isdisjoint(comparable(values.to_list()))
@@ -212,8 +212,15 @@ class ReadSet:
             return True
         if self.everything:
             return bool(write_set.steps or write_set.projections or write_set.sources)
-        seen = self.labels, self.types, self.anchors, self.given, self.nodes, self.relationships
-        if not any(seen):
+        ways_to_see_entities = (
+            self.labels,
+            self.types,
+            self.anchors,
+            self.given,
+            self.nodes,
+            self.relationships,
+        )
+        if not any(ways_to_see_entities):
             return False
         return any(self._is_disturbed_by(step, start) for step in write_set.operations)
 
@@ -227,7 +234,7 @@ class ReadSet:
             case w.CreateNodes():
                 return _ANY in self.labels or not self.labels.isdisjoint(step.labels)
             case w.SetNodeProperty():
-                return _has(self.keys, step.key) and self._sees_nodes(step.ids, start)
+                return _includes(self.keys, step.key) and self._sees_nodes(step.ids, start)
             case w.AddLabel():
                 return step.label in self.labels or self._sees_nodes(step.ids, start)
             case w.RemoveLabel() | w.DeleteNodes():
@@ -235,7 +242,7 @@ class ReadSet:
             case w.CreateRelationships():
                 return self._sees_between([step.type], (step.sources, step.targets), start)
             case w.SetRelationshipProperty():
-                return _has(self.keys, step.key) and self._sees_relationships(step.ids, start)
+                return _includes(self.keys, step.key) and self._sees_relationships(step.ids, start)
             case w.DeleteRelationships():
                 return self._sees_relationships(step.ids, start)
         return True
@@ -270,15 +277,15 @@ class ReadSet:
 
     def _sees_between(self, types: list[str], ends: tuple[IntArray, IntArray], start: Root) -> bool:
         """Whether the statement may see a relationship with one of these types and ends."""
-        if any(_has(self.types, name) for name in types):
+        if any(_includes(self.types, name) for name in types):
             return True
         seen = (self._sees_nodes(ids, start) for ids in ends)
         if self.deletes:
             return any(seen)
-        return any(_has(self.links, name) for name in types) and all(seen)
+        return any(_includes(self.links, name) for name in types) and all(seen)
 
 
-def _has(names: Names, name: str) -> bool:
+def _includes(names: Names, name: str) -> bool:
     """Whether ``names`` has ``name`` or the wildcard."""
     return name in names or _ANY in names
 
@@ -299,34 +306,42 @@ def read_set_of(prepared: Prepared, parameters: Mapping[str, Any] | None = None)
     if not isinstance(statement, s.Query) or shape.analysed.only_gds_writes:
         return ReadSet()
     # A batch gets input rows, which may hold any entity until they are listed below.
-    found = ReadSet(given=isinstance(shape, PieceShape), mentioned={_ANY})
+    read_set = ReadSet(given=isinstance(shape, PieceShape), mentioned={_ANY})
     # A returned entity shows all its properties.
-    if found.given or not all(_returns_no_entity(part) for part in statement.parts):
-        found.keys.add(_ANY)
-    if found.given and parameters is not None and set(map(type, parameters.values())) <= _SCALARS:
-        found.given = not _note_rows(prepared.argument, found)
+    if read_set.given or not all(_returns_no_entity(part) for part in statement.parts):
+        read_set.keys.add(_ANY)
+    if (
+        read_set.given
+        and parameters is not None
+        and set(map(type, parameters.values())) <= _SCALARS
+    ):
+        read_set.given = not _add_input_rows(prepared.argument, read_set)
     # A batch gets its rows from an earlier snapshot, so the clauses that found them do not count.
     trees = shape.piece.clauses if isinstance(shape, PieceShape) else (statement,)
-    noted: set[int] = set()  # the anchored patterns, and those of CREATE, which match nothing
+    handled_patterns: set[int] = (
+        set()
+    )  # the anchored patterns, and those of CREATE, which match nothing
     if parameters is not None and not isinstance(shape, PieceShape):
         for part in statement.parts:
-            noted.update(map(id, _note_anchored(part, {**parameters, **prepared.literals}, found)))
-        found.anchors = _united(found.anchors)
+            handled_patterns.update(
+                map(id, _add_anchored_paths(part, {**parameters, **prepared.literals}, read_set))
+            )
+        read_set.anchors = _merge_anchors(read_set.anchors)
     # Every other syntax node adds what it reads.
     for node in all_nodes(trees):
         if isinstance(node, s.Create):
-            noted.update(map(id, node.patterns))
+            handled_patterns.update(map(id, node.patterns))
         elif isinstance(node, s.PathPattern):
-            if id(node) not in noted:
-                _note_path(node, found)
+            if id(node) not in handled_patterns:
+                _add_unanchored_path(node, read_set)
         elif isinstance(node, s.CallProcedure) and node.name in _IMPORT_BATCHES:
-            _note_import(node, parameters or {}, found)
+            _add_import_batch(node, parameters or {}, read_set)
         elif type(node) not in _TRANSPARENT:
-            _note(node, found)
-    return found
+            _add_syntax_node(node, read_set)
+    return read_set
 
 
-def _united(anchors: set[_Anchor]) -> set[_Anchor]:
+def _merge_anchors(anchors: set[_Anchor]) -> set[_Anchor]:
     """One anchor for each label and key, since each concurrent write is compared with them all."""
     values: dict[tuple[str, str], set[Any]] = {}
     for anchor in anchors:
@@ -334,24 +349,30 @@ def _united(anchors: set[_Anchor]) -> set[_Anchor]:
     return {_Anchor(label, key, found) for (label, key), found in values.items()}
 
 
-def _note_import(call: s.CallProcedure, parameters: Mapping[str, Any], found: ReadSet) -> None:
+def _add_import_batch(
+    call: s.CallProcedure, parameters: Mapping[str, Any], read_set: ReadSet
+) -> None:
     """Record what a batch of an import reads, if its arguments are parameters."""
-    given = [one.name if isinstance(one, s.Parameter) else "" for one in call.arguments or ()]
+    parameter_names = [
+        one.name if isinstance(one, s.Parameter) else "" for one in call.arguments or ()
+    ]
     names = None
-    if len(given) in (1, 2) and all(name and name in parameters for name in given):
-        names = bulk_procedures.batch_names(*[parameters[name] for name in given])
+    if len(parameter_names) in (1, 2) and all(
+        name and name in parameters for name in parameter_names
+    ):
+        names = bulk_procedures.batch_names(*[parameters[name] for name in parameter_names])
     if names is None:
-        found.everything = True
+        read_set.everything = True
         return
     labels, types = names
-    found.labels.update(labels)
-    found.types.update(types)
-    found.keys.add(_ANY)
-    found.links_any |= bool(types)
+    read_set.labels.update(labels)
+    read_set.types.update(types)
+    read_set.keys.add(_ANY)
+    read_set.links_any |= bool(types)
 
 
-def _note_anchored(
-    query: s.SingleQuery, parameters: Mapping[str, Any], found: ReadSet
+def _add_anchored_paths(
+    query: s.SingleQuery, parameters: Mapping[str, Any], read_set: ReadSet
 ) -> Iterator[s.PathPattern]:
     """Record and yield the patterns of single hops whose nodes are all anchors, or bound."""
     finder = AnchorFinder(parameters, _ANCHOR_VALUES_MAX)
@@ -361,11 +382,11 @@ def _note_anchored(
             for step in path.relationships
         ):
             continue
-        free = [node for node in path.nodes if node.variable not in finder.bound]
-        anchors = [_anchor_of(node, finder) for node in free]
+        unbound_nodes = [node for node in path.nodes if node.variable not in finder.bound]
+        anchors = [_anchor_of(node, finder) for node in unbound_nodes]
         if all(anchors):
-            found.anchors.update(filter(None, anchors))
-            found.links.update(name for step in path.singles for name in step.types or (_ANY,))
+            read_set.anchors.update(filter(None, anchors))
+            read_set.links.update(name for step in path.singles for name in step.types or (_ANY,))
             yield path
 
 
@@ -376,13 +397,13 @@ def _anchor_of(node: s.NodePattern, finder: AnchorFinder) -> _Anchor | None:
     return None if key is None else _Anchor(node.labels[0], key, values)
 
 
-def _note_rows(rows: Chunk, found: ReadSet) -> bool:
+def _add_input_rows(rows: Chunk, read_set: ReadSet) -> bool:
     """Record the entities in a batch's rows, and return whether the record is complete."""
     if rows.length * len(rows.columns) > _LISTED_CELLS_MAX:
         return False
     for vector in rows.columns.values():
         if vector.kind in (Kind.NODE, Kind.RELATIONSHIP):
-            listed = found.nodes if vector.kind is Kind.NODE else found.relationships
+            listed = read_set.nodes if vector.kind is Kind.NODE else read_set.relationships
             listed.update(vector.data[~vector.null_mask()].tolist())
     return all(vector.kind is not Kind.OBJECT for vector in rows.columns.values())
 
@@ -402,10 +423,10 @@ def _returns_no_entity(query: s.SingleQuery) -> bool:
     )
 
 
-def _note_path(path: s.PathPattern, found: ReadSet) -> None:
+def _add_unanchored_path(path: s.PathPattern, read_set: ReadSet) -> None:
     """Record a pattern that is not anchored: its types, or else one label of its nodes."""
     for step in path.singles:
-        found.types.update(step.types or (_ANY,))
+        read_set.types.update(step.types or (_ANY,))
     # If the path must have a relationship, its types cover all its nodes.
     if not path.shortest and any(step.hops is None or step.hops[0] != 0 for step in path.singles):
         return
@@ -413,36 +434,36 @@ def _note_path(path: s.PathPattern, found: ReadSet) -> None:
     for node in path.nodes:
         choices = alternatives(node.test) if node.test else (node.labels,)
         if choices and all(choices):
-            found.labels.update(labels[0] for labels in choices)
+            read_set.labels.update(labels[0] for labels in choices)
             return
-    found.labels.add(_ANY)
+    read_set.labels.add(_ANY)
 
 
-def _note(node: Any, found: ReadSet) -> None:
+def _add_syntax_node(node: Any, read_set: ReadSet) -> None:
     """Record what one syntax node reads. A node that is not known here reads everything."""
     if isinstance(node, s.NodePattern | s.RelationshipPattern):
-        found.mentioned.update(node.labels if isinstance(node, s.NodePattern) else node.types)
+        read_set.mentioned.update(node.labels if isinstance(node, s.NodePattern) else node.types)
         if isinstance(node.properties, s.MapLiteral):
-            found.keys.update(key for key, _ in node.properties.items)
+            read_set.keys.update(key for key, _ in node.properties.items)
         elif node.properties is not None:
-            found.keys.add(_ANY)
+            read_set.keys.add(_ANY)
         if isinstance(node, s.RelationshipPattern) and node.search is not None:
-            found.keys.add(_ANY)
+            read_set.keys.add(_ANY)
     elif isinstance(node, _NAMED_KEY):
-        found.keys.add(node.key)
+        read_set.keys.add(node.key)
     elif isinstance(node, _ANY_KEY):
-        found.keys.add(_ANY)
+        read_set.keys.add(_ANY)
     elif isinstance(node, s.MapProjection):
-        found.keys.update(_ANY if key == "*" else key for key, _ in node.items)
+        read_set.keys.update(_ANY if key == "*" else key for key, _ in node.items)
     elif isinstance(node, s.Delete):
-        found.deletes = True
-        found.keys.add(_ANY)
+        read_set.deletes = True
+        read_set.keys.add(_ANY)
     elif isinstance(node, s.FunctionCall | s.CallProcedure) and node.name.startswith(GDS):
-        found.given = True
+        read_set.given = True
     elif isinstance(node, s.FunctionCall):
         for kind, name in read_by_function(node):
-            found.everything |= kind == "node"
+            read_set.everything |= kind == "node"
             if kind in ("key", "type"):
-                (found.keys if kind == "key" else found.types).add(name)
+                (read_set.keys if kind == "key" else read_set.types).add(name)
     elif not (isinstance(node, s.CallProcedure) and node.name in _WITHOUT_READS):
-        found.everything = True
+        read_set.everything = True

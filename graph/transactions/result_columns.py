@@ -5,6 +5,9 @@ A column stays a vector where it can be sent without a Python object for each ro
 A *vector* is a column in arrays. ``result_column`` tries the cheapest form first: the vector
 itself, a matrix of float lists, whole entities as one column for each property, and at last a list
 of Python values.
+
+For example, ``MATCH (n:User) RETURN n`` over many users gives a column of ids, one of labels, and
+one each for ``name`` and ``age``, instead of a ``Node`` object for each row.
 """
 
 from collections.abc import Callable
@@ -40,7 +43,7 @@ def result_column(
         return column
     return (
         packed_lists(column)
-        or _entities(column, root, check)
+        or _entities_as_columns(column, root, check)
         or materialise_column(column, root, check)
     )
 
@@ -68,7 +71,9 @@ def _is_null(column: Vector) -> bool:
     return type(column) is Vector and column.kind is Kind.OBJECT and bool(column.null_mask().all())
 
 
-def _entities(column: Vector, root: GraphReads, check: Callable[[], None]) -> Vector | None:
+def _entities_as_columns(
+    column: Vector, root: GraphReads, check: Callable[[], None]
+) -> Vector | None:
     """Read whole entities by columns. Returns None unless many of them share their keys."""
     if column.kind not in (Kind.NODE, Kind.RELATIONSHIP) or column.null_mask().any():
         return None
@@ -79,11 +84,11 @@ def _entities(column: Vector, root: GraphReads, check: Callable[[], None]) -> Ve
     # Columns pay only if they are mostly full: each key costs a cell for every entity.
     rows_by_key = dict(islice(root.keys_held(ids, of_nodes=of_nodes), len(ids) + 1))
     cost = len(rows_by_key) * (len(ids) + _ROWS_PER_COLUMN)
-    if len(rows_by_key) > len(ids) or cost > _CELLS_PER_PROPERTY * sum(
-        map(len, rows_by_key.values())
-    ):
+    property_count = sum(map(len, rows_by_key.values()))
+    if len(rows_by_key) > len(ids) or cost > _CELLS_PER_PROPERTY * property_count:
         return None
-    columns = [Vector(Kind.INT, ids), *(_labels if of_nodes else _types_and_ends)(ids, root)]
+    read_structure = _label_column if of_nodes else _type_and_end_columns
+    columns = [Vector(Kind.INT, ids), *read_structure(ids, root)]
     read = root.node_property if of_nodes else root.relationship_property
     for key in rows_by_key:
         check()
@@ -94,7 +99,7 @@ def _entities(column: Vector, root: GraphReads, check: Callable[[], None]) -> Ve
     return EntityVector(columns, list(rows_by_key), root.database)
 
 
-def _labels(ids: IntArray, root: GraphReads) -> list[Vector]:
+def _label_column(ids: IntArray, root: GraphReads) -> list[Vector]:
     """Return one column with the list of labels of each node."""
     numbers, sets = root.label_sets(ids)
     sizes = np.fromiter(map(len, sets), np.int64, len(sets))
@@ -102,7 +107,7 @@ def _labels(ids: IntArray, root: GraphReads) -> list[Vector]:
     return [ListVector(numbers, FlatLists(sizes, names))]
 
 
-def _types_and_ends(ids: IntArray, root: GraphReads) -> list[Vector]:
+def _type_and_end_columns(ids: IntArray, root: GraphReads) -> list[Vector]:
     """Return three columns: the type name, the source and the target of each relationship."""
     numbers, places = np.unique(root.relationship_types(ids), return_inverse=True)
     names = Vector.objects(list(map(root.type_name, numbers.tolist())), Kind.STRING)

@@ -16,6 +16,12 @@ A *root* is one version of the graph. An *overlay* keeps a few changes in dictio
 unchanged root. ``run`` is the entry point. It first tries generated code (``run_small``), and
 otherwise plans the statement and runs its vectorized *operators* (``_dispatch``).
 ``prepared.shape`` is the statement without its literals, which holds the cached plans.
+
+A typical use is::
+
+    transaction = Transaction(engine, root, allocator, now=now, random=random, shared=True)
+    result = transaction.run(engine.prepare("CREATE (:User {id: $id})"), {"id": 7})
+    transaction.write_set  # the changes, which the caller commits
 """
 
 import weakref
@@ -93,9 +99,9 @@ class Transaction:
         "_allocator",
         "_clock",
         "_cursors",
-        "_declined",
         "_engine",
         "_explicit",
+        "_generated_code_failed_for",
         "_has_schema",
         "_overlay",
         "_pending",
@@ -148,10 +154,11 @@ class Transaction:
         self.base = root
         if limits.restrictions is not None:
             self.base = restricted(root, limits.restrictions, writes=not read_only)
+        # The changes that the overlay shows, and that ``base`` does not have yet.
         self._pending: WriteSet | None = None
         self._overlay: Overlay | None = None
         # The statement whose generated function ``run_small`` has just tried without success.
-        self._declined: Prepared | None = None
+        self._generated_code_failed_for: Prepared | None = None
         # The policy for running statements as generated functions; None uses the engine's.
         self.code_generation: Policy | None = None
         # Records which batches the next statement tries, or repeats an earlier run's choices.
@@ -190,7 +197,7 @@ class Transaction:
         """Apply the pending changes to the root, forking it if need be, and drop the overlay."""
         self._overlay = None
         if self._pending is not None:
-            self._own_root()
+            self._fork_if_shared()
             self.base.apply(self._pending, partial=self._explicit)
             self._pending = None
 
@@ -220,7 +227,7 @@ class Transaction:
             CorruptionError: a stored block cannot be read, and the transaction has failed.
             LimitError: with ``may_wait``, the planning has met a limit.
         """
-        if may_wait and self._declined is prepared:
+        if may_wait and self._generated_code_failed_for is prepared:
             return None
         try:
             return self._run_generated(prepared, parameters or {}, may_wait)
@@ -243,7 +250,7 @@ class Transaction:
         """
         if partition[1] == 1 and (small := self.run_small(prepared, parameters, may_wait=True)):
             return small
-        self._declined = None
+        self._generated_code_failed_for = None
         if self.failed:
             raise GraphError(
                 "A statement of this transaction has failed; roll it back.",
@@ -271,17 +278,17 @@ class Transaction:
         self, prepared: Prepared, parameters: Mapping[str, Any], partition: tuple[int, int] = (0, 1)
     ) -> Result:
         """Plan a statement, and run it as a read, a write or a change of the schema."""
-        changes = prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
-        if changes and self.read_only:
+        is_writing = prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
+        if is_writing and self.read_only:
             raise GraphError(
                 "Writing in read access mode not allowed. Attempted write to the graph in a"
                 " read-only transaction.",
                 code=ACCESS_MODE,
             )
         if prepared.kind == "schema":
-            return self._schema(prepared, parameters)
+            return self._run_schema_command(prepared, parameters)
         if prepared.in_transactions:
-            return self._in_transactions(prepared, parameters)
+            return self._run_batches_inline(prepared, parameters)
         values = RunValues(parameters, self.began)
         if prepared.mode is Mode.RUN:
             # All partitions of a read need the same plan, regardless of what their servers ran
@@ -313,9 +320,9 @@ class Transaction:
         values = {**parameters, **prepared.literals}
         is_run = prepared.kind == "write" and prepared.mode is Mode.RUN and not shape.pieces
         if is_run and shape.analysed.parameters <= values.keys():
-            self._planned(prepared, values, self._check_limits)
+            self._make_plan(prepared, values, self._check_limits)
 
-    def _planned(
+    def _make_plan(
         self, prepared: Prepared, parameters: Mapping[str, Any], check: Callable[[], None]
     ) -> Executable:
         values = RunValues(parameters, self.began)
@@ -324,7 +331,7 @@ class Transaction:
     def _check_limits(self) -> None:
         Budget(self.limits).check()
 
-    def _execution(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Execution:
+    def _new_execution(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Execution:
         """Create the context and the budget in which the operators run one statement."""
         profile = Profile(self.limits.clock) if prepared.mode is Mode.PROFILE else None
         now = self.began if self._clock is None else self._clock()
@@ -348,8 +355,9 @@ class Transaction:
         """Run a statement as generated code, or return None if the operators must run it.
 
         The statement is first checked for what generated code cannot do, and then planned. A write
-        runs on the overlay, and its changes are kept only if all of it succeeds. ``_declined``
-        remembers a failed attempt, so that ``run`` does not repeat it.
+        runs on the overlay, and its changes are kept only if all of it succeeds.
+        ``_generated_code_failed_for`` remembers a failed attempt, so that ``run`` does not repeat
+        it.
         """
         shape = prepared.shape
         writes = prepared.kind == "write"
@@ -365,7 +373,7 @@ class Transaction:
             executable = shape.planned(self.base)
             if executable is None:
                 check = self._check_limits if may_wait else refuse_long_planning
-                executable = self._planned(prepared, parameters, check)
+                executable = self._make_plan(prepared, parameters, check)
         except CorruptionError:
             raise
         except GraphError as error:
@@ -379,11 +387,11 @@ class Transaction:
         program = generated.program(policy)
         if program is not None and program.may_wait and not may_wait:
             return None
-        self._declined = prepared
+        self._generated_code_failed_for = prepared
         if program is None:
             return None
-        graph = self._writable() if writes else (self._overlay or self.root)
-        new_context = partial(self._context, parameters)
+        graph = self._writable_overlay() if writes else (self._overlay or self.root)
+        new_context = partial(self._new_context, parameters)
         counters = None
         columns = generated.run(policy, graph, parameters, self.limits, new_context)
         if columns is None:
@@ -391,9 +399,9 @@ class Transaction:
                 self._overlay = None  # the overlay may hold partial writes of this statement
             return None
         steps_before = len(self.write_set.steps)
-        if writes and (counters := self._keep_changes()) is None:
+        if writes and (counters := self._adopt_overlay_changes()) is None:
             return None
-        self._declined = None
+        self._generated_code_failed_for = None
         held = [(len(columns[0]), columns)] if columns and columns[0] else []
         result = Result(prepared.fields, iter(held), prepared.query_type, counters, held=held)
         if writes and self.base.schema.vectors:
@@ -407,7 +415,7 @@ class Transaction:
                 result.notifications = notifications_of(prepared, self.root, was_empty)
         return result
 
-    def _writable(self) -> Overlay:
+    def _writable_overlay(self) -> Overlay:
         """Return the overlay to write to. Pending changes are applied before a new one is made."""
         assert self._allocator is not None, "a transaction that writes needs an allocator"
         if self._overlay is None or (
@@ -417,7 +425,7 @@ class Transaction:
             self._overlay = Overlay(root, self._allocator, self.limits.nested_properties)
         return self._overlay
 
-    def _keep_changes(self) -> Counters | None:
+    def _adopt_overlay_changes(self) -> Counters | None:
         """Add the overlay's changes to the transaction. Returns None if the root rejects them."""
         assert self._overlay is not None
         write_set, counters = self._overlay.take_changes()
@@ -437,7 +445,7 @@ class Transaction:
             self._pending = write_set
         else:
             self._apply_pending()
-            self._own_root()
+            self._fork_if_shared()
             try:
                 self.base.apply(write_set, partial=self._explicit)
             except CorruptionError:
@@ -447,7 +455,7 @@ class Transaction:
         self.write_set.extend(write_set)
         return counters
 
-    def _context(self, parameters: Mapping[str, Any]) -> Context:
+    def _new_context(self, parameters: Mapping[str, Any]) -> Context:
         now = self.began if self._clock is None else self._clock()
         real_time = self.limits.real_time
         return Context(
@@ -463,7 +471,11 @@ class Transaction:
         parameters: Mapping[str, Any],
         partition: tuple[int, int],
     ) -> Result:
-        execution = self._execution(prepared, parameters)
+        """Start a reading statement with the operators.
+
+        Its rows are computed as they are pulled.
+        """
+        execution = self._new_execution(prepared, parameters)
         execution.context.check_deleted = False  # only writes can meet deleted entities
         execution.context.is_read_only = True
         parallel = executable.parallel
@@ -483,10 +495,10 @@ class Transaction:
                 self._cursors = [ref for ref in self._cursors if _is_open(ref)]
             self._cursors.append(weakref.ref(cursor))
         if not executable.fields:
-            return _result(prepared, executable, execution, _drained(cursor), None)
-        return _result(prepared, executable, execution, cursor, None, cursor.next_vectors)
+            return _make_result(prepared, executable, execution, _drained(cursor), None)
+        return _make_result(prepared, executable, execution, cursor, None, cursor.next_vectors)
 
-    def _own_root(self) -> None:
+    def _fork_if_shared(self) -> None:
         """Fork the root before a write, if it is shared or an open cursor may still read it."""
         if self._shared or (self._cursors and any(_is_open(ref) for ref in self._cursors)):
             self.base = self.base.fork()
@@ -499,9 +511,9 @@ class Transaction:
         self, prepared: Prepared, executable: Executable, parameters: Mapping[str, Any]
     ) -> Result:
         """Run a writing statement to its end with the operators, and buffer its rows."""
-        self._own_root()
+        self._fork_if_shared()
         assert self._allocator is not None, "a transaction that writes needs an allocator"
-        execution = self._execution(prepared, parameters)
+        execution = self._new_execution(prepared, parameters)
         writer = StatementWriter(self.root, self._allocator, execution, prepared.shape.is_optimized)
         if self.choices is not None:
             writer.choices = self.choices
@@ -536,13 +548,13 @@ class Transaction:
             execution.context.notify(warnings)
         if prepared.held:
             return Result(executable.fields, iter(batches), "w", writer.counters, met=warnings)
-        result = _result(prepared, executable, execution, iter(batches), writer.counters)
+        result = _make_result(prepared, executable, execution, iter(batches), writer.counters)
         result.parts = execution.budget.write_parts or ()
         if not result.profiled:
             result.held = batches
         return result
 
-    def _in_transactions(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Result:
+    def _run_batches_inline(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Result:
         """Run all batches of a statement inside this transaction, so that they commit with it.
 
         A failed batch is rolled back, so ON ERROR keeps its meaning.
@@ -550,7 +562,7 @@ class Transaction:
         run = BatchedStatement(
             prepared, parameters, now=self.began, random=self.random, limits=self.limits
         )
-        self._own_root()
+        self._fork_if_shared()
         while (step := run.next(lambda: self.root.fork())) is not None:
             fallback = self.root.fork()
             name = f"neo4j-transaction-{run.steps + 1}"
@@ -563,7 +575,7 @@ class Transaction:
                 run.done(result, name)
         return run.result()
 
-    def _schema(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Result:
+    def _run_schema_command(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Result:
         """Run a command that changes indexes, constraints, the graph type or time to live."""
         plan = None if prepared.mode is Mode.RUN else lambda: _schema_plan(prepared)
         if prepared.mode is Mode.EXPLAIN:
@@ -574,23 +586,23 @@ class Transaction:
                 " a transaction of its own.",
                 code=SCHEMA_AFTER_WRITE,
             )
-        self._own_root()
+        self._fork_if_shared()
         command = prepared.schema_command
-        execution = self._execution(prepared, parameters)
+        execution = self._new_execution(prepared, parameters)
         options = schema_commands.evaluated_options(command, execution.context)
         root = stored_root(self.root)
         nested = self.limits.nested_properties
         # Each kind of command is first turned into a write set, which is then applied.
         if command.target == "ttl":
-            step = ttl_commands.ttl_write_set(
+            write_set = ttl_commands.ttl_write_set(
                 command.action, options, root.schema, execution.context.now
             )
         elif command.target == GRAPH_TYPE:
-            step = graph_types.graph_type_write_set(
+            write_set = graph_types.graph_type_write_set(
                 command, root.schema, nested, self.limits.read_dependencies
             )
         else:
-            step = schema_commands.schema_write_set(
+            write_set = schema_commands.schema_write_set(
                 command,
                 root,
                 parameters,
@@ -598,15 +610,12 @@ class Transaction:
                 allows_nested=nested,
                 read_dependencies=self.limits.read_dependencies,
             )
-        execution.budget.admit(memory_growth_bytes(root, step))
-        counters = self.root.apply(step) if not step.empty else Counters()
-        self._add(step)
+        execution.budget.admit(memory_growth_bytes(root, write_set))
+        counters = self.root.apply(write_set) if not write_set.empty else Counters()
+        self._add(write_set)
         result = Result((), iter(()), prepared.query_type, counters, plan)
-        if (
-            step.empty
-            and (command.if_exists or command.action == "drop")
-            and command.target != "ttl"
-        ):
+        may_do_nothing = command.if_exists or command.action == "drop"
+        if write_set.empty and may_do_nothing and command.target != "ttl":
             created = command.action == "create"
             result.notifications = (no_effect(prepared.text, created=created),)
         elif _lacks_dimensions(command, options):
@@ -664,6 +673,8 @@ class _ReadCursor:
         self._fields = fields
         # Chunks are split into pieces, so that the first rows can be sent before the whole chunk
         # has been converted to Python values.
+        # The batch size is in a list, so that ``next_vectors`` can change it for the running
+        # generator.
         self._rows = [MATERIALISED_ROWS]
         self._chunks = _split_chunks(by_bytes(chunks, None, execution), self._rows)
         self.finished = False
@@ -719,7 +730,7 @@ def _drained(cursor: _ReadCursor) -> Iterator[Batch]:
     yield from ()
 
 
-def _result(
+def _make_result(
     prepared: Prepared,
     executable: Executable,
     execution: Execution,
