@@ -1,10 +1,18 @@
-"""Which rows of its sources a node or relationship stands for, as its own properties record it.
+"""Records in an entity's own properties which imported rows it was made from.
 
-An entity with one row has only the name of that row's source, in ``PART``, or nothing if the source
-has no name. An entity with several rows is *shared*: several sources list it, or it is a merge of
-nodes. ``ROWS`` then has a ``Provenance`` for each row, in JSON. A property belongs to the first
-provenance record that gives it a value. If the rows have different keys, the provenance records
-keep them, and the label ``MERGED`` lets a load find such nodes without a scan.
+An import needs this to remove what a row gave when the row disappears from its *source* (a named
+origin of data, such as a folder of files). Imports, merges of nodes and reverts read the records
+with ``provenance_of``, and write them with ``recorded``.
+
+* An entity made from one row has only the name of that row's source, in the property ``PART``
+  (``rayftPart``), or nothing if the source has no name.
+* An entity made from several rows is *shared*: several sources contain it, or it is a merge of
+  nodes. The property ``ROWS`` (``rayftRows``) then has a ``Provenance`` record for each row, in
+  JSON, such as ``[{"part": "crm", "gives": ["id", "name"]}, {"part": "shop", "gives": ["id"]}]``.
+
+A row *gives* a property if it has a value for it, and the property belongs to the first record that
+gives it. If the rows have different keys, their records keep those keys, and the label ``MERGED``
+lets an import find such nodes without a scan.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -19,12 +27,13 @@ from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import KEY, NODE, UNIQUE
 from rayft.graph.storage.write_set import WriteSet
 
-# A key of another type is encoded, and is the only member of a list.
+# The value of a key in a record. A value that is neither an integer nor a string is encoded to
+# bytes, and wrapped in a tuple to tell it from a string in JSON.
 type KeptKey = int | str | tuple[bytes]
 
 
 class Provenance(msgspec.Struct, omit_defaults=True, eq=False, gc=False):
-    """One row of a source. Names are sorted."""
+    """The record of one imported row. Its lists of names are sorted."""
 
     source: str = msgspec.field(default="", name="part")
     labels: list[str] = []
@@ -32,6 +41,7 @@ class Provenance(msgspec.Struct, omit_defaults=True, eq=False, gc=False):
     gives: list[str] = []  # the properties for which the row has a value
 
     def keep_keys(self, values: Mapping[str, Any], names: Iterable[str]) -> None:
+        """Store in this record the values of the key properties ``names``."""
         for name in names:
             if (value := values.get(name)) is None:
                 self.keys.pop(name, None)
@@ -39,6 +49,7 @@ class Provenance(msgspec.Struct, omit_defaults=True, eq=False, gc=False):
                 self.keys[name] = value if type(value) in (int, str) else (encode_value(value),)
 
     def key(self, name: str) -> Any:
+        """Return the stored value of a key property, or None."""
         kept = self.keys.get(name)
         return decode_value(kept[0]) if isinstance(kept, tuple) else kept
 
@@ -54,18 +65,22 @@ def provenance_of(
     APOC's merge may have left both, or a list of each. Raises ``GraphError``.
     """
     try:
-        found = [record for text in _members(rows) for record in _RECORDS.decode(text)]
+        records = [record for text in _as_list(rows) for record in _RECORDS.decode(text)]
     except (msgspec.DecodeError, TypeError) as error:
         cause = f"The property {ROWS} has a value that Rayft has not written: {error}."
         raise CypherArgumentError(ErrorText(cause, "Restore or remove it.")) from None
-    if found and source is None:
-        return found
-    own = sorted({*labels} - {MERGED})
+    if records and source is None:
+        return records
+    # A source that is named in ``PART`` has given all labels and properties of the entity.
+    own_labels = sorted({*labels} - {MERGED})
     gives = sorted({*names} - {PART, ROWS})
-    return found + [Provenance(str(name), own, {}, gives) for name in _members(source) or [""]]
+    return records + [
+        Provenance(str(name), own_labels, {}, gives) for name in _as_list(source) or [""]
+    ]
 
 
 def provenance_at(root: GraphReads, node: int) -> list[Provenance]:
+    """Read the provenance records of a stored node."""
     values = root.node_properties(node)
     return provenance_of(values.get(PART), values.get(ROWS), root.labels_of(node), values)
 
@@ -87,16 +102,17 @@ def unique_keys(root: GraphReads, labels: Iterable[str]) -> list[tuple[str, tupl
 
 
 def have_several_sources(entities: Sequence[Mapping[str, Any]]) -> bool:
-    """Whether one value of ``PART`` cannot say whose rows entities with these properties are."""
+    """Whether a merge of entities with these properties needs ``ROWS`` to name their sources."""
     first = entities[0].get(PART)
     return any(ROWS in values or values.get(PART) != first for values in entities)
 
 
-def _members(value: Any) -> list[Any]:
+def _as_list(value: Any) -> list[Any]:
     return value if isinstance(value, list) else [] if value is None else [value]
 
 
 def is_merged(records: Sequence[Provenance]) -> bool:
+    """Whether the rows have different keys, so that their node needs the label ``MERGED``."""
     return any(one.keys != records[0].keys for one in records)
 
 
@@ -110,45 +126,55 @@ def recorded(records: Sequence[Provenance]) -> dict[str, str | None]:
 
 
 def with_label(records: Sequence[Provenance], label: str) -> Sequence[Provenance]:
-    """The provenance records that a label of their entity stands for.
-
-    All do if no row has given it.
-    """
+    """Return the records of the rows that gave a label, or all records if no row gave it."""
     return [one for one in records if label in one.labels] or records
 
 
 def taken_back(
     gone: Sequence[Provenance], rest: Sequence[Provenance], columns: Collection[str]
 ) -> dict[str, Any]:
-    """The changes of properties when rows leave an entity.
+    """Return the property changes for an entity that loses the rows ``gone`` and keeps ``rest``.
 
-    Of their ``columns`` and keys, those go that no other row gives. A key passes to the next row,
-    unless rows of other labels have that key, too: its value might be taken there.
+    Only ``columns`` and keys are considered. A property that no remaining row gives is set to None.
+    A key gets the value of the first remaining row that gives it. But if rows with other labels
+    give that key, too, it is removed, because another node with such a label might have that value.
     """
     changes = {}
-    for name in (name for one in gone for name in one.gives if name in columns or name in one.keys):
-        givers = [one for one in rest if name in one.gives]
+    for name in (
+        name for record in gone for name in record.gives if name in columns or name in record.keys
+    ):
+        givers = [record for record in rest if name in record.gives]
         if not givers or name in givers[0].keys:
-            passes = givers and all({*one.labels} & {*givers[0].labels} for one in givers[1:])
-            changes[name] = givers[0].key(name) if passes else None
+            can_pass_on = givers and all(
+                {*record.labels} & {*givers[0].labels} for record in givers[1:]
+            )
+            changes[name] = givers[0].key(name) if can_pass_on else None
     return changes
 
 
 def unmerge(data: WriteSet, node: int, states: Sequence[GraphReads]) -> None:
-    """Add to the revert of a merge that the rows which leave take their later values away.
+    """Add to the revert of a merge the removal of what the merged rows have given ``node`` since.
 
-    ``states`` are the graph after the merge, at present, and before the merge.
+    Imports after the merge may have added labels and properties for the rows that now leave the
+    node. ``data`` is the write set of the revert. ``states`` are the graph just after the merge, at
+    present, and before the merge.
     """
     after, present, before = states
-    own = provenance_at(before, node)
-    now = provenance_at(present, node)
-    added = [row for row in provenance_at(after, node) if not _with_key(row, own, before, node)]
-    if gone := [one for row in added for one in _with_key(row, now, present, node)]:
-        rest = [one for one in now if one not in gone]
+    records_before = provenance_at(before, node)
+    records_now = provenance_at(present, node)
+    merged_in = [
+        row
+        for row in provenance_at(after, node)
+        if not _records_with_key(row, records_before, before, node)
+    ]
+    if gone := [
+        record for row in merged_in for record in _records_with_key(row, records_now, present, node)
+    ]:
+        rest = [record for record in records_now if record not in gone]
         values = taken_back(gone, rest, present.node_properties(node))
-        labels = {MERGED}.union(*(one.labels for one in gone))
+        labels = {MERGED}.union(*(record.labels for record in gone))
         if not rest:  # the node's own rows have left, and their next refresh deletes it
-            rest = own
+            rest = records_before
             values |= before.node_properties(node)
             labels.update(before.labels_of(node))
         data.set_values(True, node, values | recorded(rest))
@@ -157,7 +183,7 @@ def unmerge(data: WriteSet, node: int, states: Sequence[GraphReads]) -> None:
             (data.add_node_label if stays else data.remove_node_label)(node, label)
 
 
-def _with_key(
+def _records_with_key(
     row: Provenance, records: list[Provenance], root: GraphReads, node: int
 ) -> list[Provenance]:
     """Those of a node's provenance records that have a label and the key of ``row``."""

@@ -1,4 +1,10 @@
-"""``apoc.algo``: cheapest and simple paths, and the relationships within a set of nodes."""
+"""``apoc.algo``: cheapest and simple paths, and the relationships within a set of nodes.
+
+The searches themselves are in ``graph/traversal``. They see the graph as a *network*, which follows
+only the relationships that a filter such as ``'ROAD>|FERRY'`` allows. A network calls
+``_CostReader`` with arrays of steps: from the nodes ``here``, over the relationships ``ids``, to
+the nodes ``there``.
+"""
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
@@ -48,6 +54,7 @@ class _CostReader:
         return self._read(ids) >= 0
 
     def checked(self, here: IntArray, ids: IntArray, there: IntArray) -> FloatArray:
+        """Return the cost of each step. Raises ``ValueError`` if one is not valid."""
         if not ((costs := self._read(ids)) >= 0).all():
             raise ValueError(
                 f"a relationship has no property `{self._key}` that is a non-negative number: "
@@ -63,38 +70,43 @@ def _cheapest(
 
     Consecutive rows with the same settings reuse one search object.
     """
-    ways = steps_of(types)
+    type_filters = steps_of(types)
     costs = _CostReader(call.root, key, default)
-    settings = "apoc", ways, key, repr(default)
+    settings = "apoc", type_filters, key, repr(default)
     if call.memo.get("settings") != settings:
         rules = StepRules(None, costs.checked, key=settings)
-        search = CheapestPaths(StoredNetwork(call.root, call.budget, ways, rules))
+        search = CheapestPaths(StoredNetwork(call.root, call.budget, type_filters, rules))
         call.memo.update(settings=settings, search=search)
     with suppress(ValueError):
         return _routes(call.memo["search"], start.id, end.id, count)
     # The search met an invalid cost. Repeat it over the valid relationships, and fail only if an
     # invalid one might have led to a cheaper path.
-    valid = StoredNetwork(call.root, call.budget, ways, StepRules(costs.are_valid, costs.checked))
+    valid = StoredNetwork(
+        call.root, call.budget, type_filters, StepRules(costs.are_valid, costs.checked)
+    )
     search = CheapestPaths(valid)
     tree = search.tree(start.id, ids_of([end]))
+    # Look at all relationships that leave a node which is cheaper to reach than the end. One
+    # matters if its target was not reached, or is costlier to reach than its source.
     nearer = np.flatnonzero(tree.costs < tree.costs[tree.place(end.id)].min(initial=math.inf))
     for rows, ids, there in valid.unfiltered(tree.nodes[nearer]):
-        known = tree.costs.take(tree.nodes.searchsorted(there), mode="clip")
-        onward = ~among(there, tree.nodes) | (known > tree.costs[nearer[rows]])
-        costs.checked(NO_IDS, ids[onward], NO_IDS)
+        known_costs = tree.costs.take(tree.nodes.searchsorted(there), mode="clip")
+        may_improve = ~among(there, tree.nodes) | (known_costs > tree.costs[nearer[rows]])
+        costs.checked(NO_IDS, ids[may_improve], NO_IDS)
     return _routes(search, start.id, end.id, count)
 
 
 def _routes(search: CheapestPaths, start: int, end: int, count: int) -> list[tuple[PathRef, float]]:
+    """Return up to ``count`` cheapest paths with their costs. For several, use Yen's algorithm."""
     route = search.route(start, end)
     network = search.network
     if route is None or count == 1:
         return [] if route is None else [route]
-    part = network.weighed(reached_subgraph(network, np.array([start])))
-    compact = SubgraphNetwork(part, network.budget)
-    compact.held.add(part.size_bytes)
-    found = cheapest_simple_paths(compact, part.position(start), part.position(end))
-    return [(path, costs[-1]) for path, costs in islice(found, count)]
+    reachable = network.weighed(reached_subgraph(network, np.array([start])))
+    compact = SubgraphNetwork(reachable, network.budget)
+    compact.held.add(reachable.size_bytes)
+    paths = cheapest_simple_paths(compact, reachable.position(start), reachable.position(end))
+    return [(path, costs[-1]) for path, costs in islice(paths, count)]
 
 
 @ALGORITHMS.procedure(

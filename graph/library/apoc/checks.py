@@ -99,6 +99,7 @@ def _charset(config: dict[str, Any] | None) -> str:
 
 # The limit on decompressed data, since a value can expand to a thousand times its size.
 _UNPACKED_BYTES_MAX = 64 * 1024 * 1024
+# zlib's ``wbits`` for each format: 31 writes a gzip header, and 15 a zlib header.
 _WINDOWS = {"GZIP": 31, "DEFLATE": 15, "NONE": None}
 
 

@@ -95,33 +95,35 @@ def to_map(context: Context, value: Any) -> dict[str, Any] | None:
 
 
 def _node_json(context: Context, node: Any) -> dict[str, Any]:
-    found: dict[str, Any] = {"id": str(node.id)}
+    """Convert a node to a JSON object of its id, and its labels and properties if it has any."""
+    fields: dict[str, Any] = {"id": str(node.id)}
     if labels := labels_from(context, node):
-        found["labels"] = list(labels)
+        fields["labels"] = list(labels)
     properties = properties_from(context, node)
     if properties:
-        found["properties"] = json_value(context, properties)
-    return found
+        fields["properties"] = json_value(context, properties)
+    return fields
 
 
 def _relationship_json(context: Context, value: Any) -> dict[str, Any]:
+    """Convert a relationship to a JSON object that includes both of its end nodes."""
     label: str | None
     if isinstance(value, Relationship):  # a virtual relationship, or a deleted one in a trigger
         label = value.type
         ids = (value.start, value.end)
     else:
-        own = np.array([value.id], dtype=np.int64)
-        sources, targets = context.root.relationship_ends(own)
-        label = type_names(own, context)[0]
+        ids_column = np.array([value.id], dtype=np.int64)
+        sources, targets = context.root.relationship_ends(ids_column)
+        label = type_names(ids_column, context)[0]
         ids = (sources.item(0), targets.item(0))
     ends: list[Any] = [NodeRef(id) if id >= 0 else Node(id, (), {}) for id in ids]
     if isinstance(value, DeletedRelationship):
         ends = [end if gone is None else gone for end, gone in zip(ends, value.ends, strict=True)]
     start, end = (_node_json(context, node) for node in ends)
-    found: dict[str, Any] = {"id": str(value.id), "type": "relationship", "label": label}
+    fields: dict[str, Any] = {"id": str(value.id), "type": "relationship", "label": label}
     properties = json_value(context, properties_from(context, value))
-    found |= {"start": start, "end": end}
-    return found | {"properties": properties} if properties else found
+    fields |= {"start": start, "end": end}
+    return fields | {"properties": properties} if properties else fields
 
 
 def json_value(context: Context, value: Any) -> Any:
@@ -182,22 +184,22 @@ def to_sorted_json(context: Context, value: Any, ignore_case: bool) -> str:
     return json_text({key: json_value(context, held[key]) for key in order})
 
 
-_STEP: Final = re.compile(r"\.?([^.\[\]]+)|\[(\d+|'[^']*'|\"[^\"]*\"|\*)\]")
+_PATH_STEP: Final = re.compile(r"\.?([^.\[\]]+)|\[(\d+|'[^']*'|\"[^\"]*\"|\*)\]")
 
 
-def _at(value: Any, path: str | None) -> Any:
+def _value_at_path(value: Any, path: str | None) -> Any:
     """The part of a value at a path such as ``$.films[0].title``."""
     rest = (path or "").strip().removeprefix("$")
     at = 0
     while at < len(rest):
-        step = _STEP.match(rest, at)
+        step = _PATH_STEP.match(rest, at)
         if step is None:
             raise ValueError(f"the path `{path}` is not understood: write $.key[0].")
         at = step.end()
         key = step[1] or step[2].strip("'\"")
         if step[2] == "*" or step[1] == "*":
             items = value.values() if isinstance(value, dict) else value or ()
-            return [_at(item, "$" + rest[at:]) for item in items]
+            return [_value_at_path(item, "$" + rest[at:]) for item in items]
         if isinstance(value, dict):
             value = value.get(key)
         elif isinstance(value, list) and key.isdecimal() and int(key) < len(value):
@@ -207,14 +209,14 @@ def _at(value: Any, path: str | None) -> Any:
     return value
 
 
-def _checked(value: Any) -> Any:
+def _with_wide_integers_as_floats(value: Any) -> Any:
     """Convert the integers in a parsed JSON value to floats if they exceed 64 bits."""
     if type(value) is int and value not in _INTEGERS:
         return float(value)
     if type(value) is list:
-        return [_checked(item) for item in value]
+        return [_with_wide_integers_as_floats(item) for item in value]
     if type(value) is dict:
-        return {key: _checked(item) for key, item in value.items()}
+        return {key: _with_wide_integers_as_floats(item) for key, item in value.items()}
     return value
 
 
@@ -223,7 +225,7 @@ def from_json(text: str, path: str | None = None) -> Any:
     if not text.strip():
         return None
     try:
-        return _checked(_at(json.loads(text), path))
+        return _with_wide_integers_as_floats(_value_at_path(json.loads(text), path))
     except RecursionError:
         raise ValueError("the JSON nests too deeply.") from None
 
@@ -288,7 +290,7 @@ def to_tree(
 ) -> Iterator[tuple[Any]]:
     context = call.execution.context
     maps: dict[int, dict[str, Any]] = {}
-    inner: set[int] = set()
+    child_ids: set[int] = set()
     linked: dict[tuple[int, str], set[int]] = {}  # the children of each node, by type
 
     def of(id: int) -> dict[str, Any]:
@@ -302,23 +304,24 @@ def to_tree(
         call.budget.check()
         types = type_names(np.array(path.relationships, dtype=np.int64), context)
         of(path.nodes[0])
-        for place, (relationship, type) in enumerate(zip(path.relationships, types, strict=True)):
-            above = of(path.nodes[place])
-            below = of(path.nodes[place + 1])
+        for step, (relationship, type) in enumerate(zip(path.relationships, types, strict=True)):
+            parent = of(path.nodes[step])
+            child = of(path.nodes[step + 1])
             name = (type or "").lower() if lower else type or ""
-            if not (children := linked.setdefault((path.nodes[place], name), set())):
-                if above.get(name, []) != []:
+            if not (children := linked.setdefault((path.nodes[step], name), set())):
+                if parent.get(name, []) != []:
                     raise ValueError(
                         f"a node's property `{name}` has the name of the list of its children. "
                         "Rename the property, or change `lowerCaseRels`."
                     )
-                above[name] = []
-            if path.nodes[place + 1] not in children:
-                children.add(path.nodes[place + 1])
+                parent[name] = []
+            if path.nodes[step + 1] not in children:
+                children.add(path.nodes[step + 1])
                 held = context.root.relationship_properties(relationship)
                 for key, value in held.items():
-                    below[f"{name}.{key}"] = value
-                above[name].append(below)
-            inner.add(path.nodes[place + 1])
-    roots = [held for id, held in maps.items() if id not in inner]
+                    child[f"{name}.{key}"] = value
+                parent[name].append(child)
+            child_ids.add(path.nodes[step + 1])
+    # A tree begins at each node that no path leads to.
+    roots = [held for id, held in maps.items() if id not in child_ids]
     yield from ((root,) for root in roots or [{}])

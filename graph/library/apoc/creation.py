@@ -1,4 +1,9 @@
-"""``apoc.create``: creates entities with dynamic labels, types and property keys."""
+"""``apoc.create``: creates entities with dynamic labels, types and property keys.
+
+It also builds *virtual* nodes and relationships, which have negative ids and are returned to the
+client but never stored. A procedure writes through ``call.changes``, and yields its result rows as
+tuples. ``chosen`` is an argument that selects entities: one, its id, or a list of those.
+"""
 
 import base64
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -19,7 +24,7 @@ Names = Sequence[str]
 Resolver = Callable[[Any, Any], Iterator[Any]]
 
 
-def _names(names: Any) -> list[str]:
+def _checked_names(names: Any) -> list[str]:
     if any(not isinstance(name, str) or not name for name in names or ()):
         raise ValueError("each name must be a string with at least one character.")
     return list(names or ())
@@ -31,7 +36,7 @@ def _names(names: Any) -> list[str]:
     writes=True,
 )
 def node(call: Call, labels: Names, properties: Any) -> Iterator[Any]:
-    yield (call.changes.create_node(_names(labels), properties or {}),)
+    yield (call.changes.create_node(_checked_names(labels), properties or {}),)
 
 
 @CREATION.procedure(
@@ -41,7 +46,7 @@ def node(call: Call, labels: Names, properties: Any) -> Iterator[Any]:
 )
 def nodes(call: Call, labels: Names, properties: Sequence[Any]) -> Iterator[Any]:
     for held in properties:
-        yield (call.changes.create_node(_names(labels), held or {}),)
+        yield (call.changes.create_node(_checked_names(labels), held or {}),)
 
 
 @CREATION.procedure(
@@ -66,7 +71,7 @@ def relationship(call: Call, source: Any, type: str, held: Any, target: Any) -> 
 )
 def add_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
     for each in nodes_of(call.graph, chosen):
-        call.changes.add_labels(each, _names(labels))
+        call.changes.add_labels(each, _checked_names(labels))
         yield (each,)
 
 
@@ -77,7 +82,7 @@ def add_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
 )
 def remove_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
     for each in nodes_of(call.graph, chosen):
-        call.changes.remove_labels(each, _names(labels))
+        call.changes.remove_labels(each, _checked_names(labels))
         yield (each,)
 
 
@@ -87,7 +92,7 @@ def remove_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
     writes=True,
 )
 def set_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
-    wanted = _names(labels)
+    wanted = _checked_names(labels)
     for each in nodes_of(call.graph, chosen):
         held = call.changes.root_of(each).labels_of(each.id)
         call.changes.add_labels(each, wanted)
@@ -99,9 +104,12 @@ def set_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
 # ----------------------------------------------------------------------------- properties
 
 
-def _set(choose: Resolver, call: Call, chosen: Any, keys: Any, values: Any) -> Iterator[Any]:
+def _set_properties(
+    choose: Resolver, call: Call, chosen: Any, keys: Any, values: Any
+) -> Iterator[Any]:
+    """Set one property, or lists of keys and values, on the entities that ``choose`` resolves."""
     several = not isinstance(keys, str)
-    names = _names(keys if several else [keys])
+    names = _checked_names(keys if several else [keys])
     if several and (values is None or len(values) != len(names)):
         raise ValueError("there must be as many values as keys.")
     pairs = list(zip(names, values if several else [values], strict=True))
@@ -110,12 +118,13 @@ def _set(choose: Resolver, call: Call, chosen: Any, keys: Any, values: Any) -> I
         yield (each,)
 
 
-def _remove(choose: Resolver, call: Call, chosen: Any, keys: Names) -> Iterator[Any]:
+def _remove_properties(choose: Resolver, call: Call, chosen: Any, keys: Names) -> Iterator[Any]:
     for each in choose(call.graph, chosen):
-        call.changes.set_properties(each, dict.fromkeys(_names(keys)))
+        call.changes.set_properties(each, dict.fromkeys(_checked_names(keys)))
         yield (each,)
 
 
+# Declare setProperty, setProperties and removeProperties, and setRelProperty and so on.
 for _what, _argument, _column, _choose in (
     ("", "nodes", "node :: NODE", nodes_of),
     ("Rel", "rels", "rel :: RELATIONSHIP", relationships_of),
@@ -126,39 +135,39 @@ for _what, _argument, _column, _choose in (
         f"({_column})",
         f"Sets a property of {_entities} whose key is a value.",
         writes=True,
-    )(partial(_set, _choose))
+    )(partial(_set_properties, _choose))
     CREATION.procedure(
         f"apoc.create.set{_what}Properties({_argument} :: ANY, keys :: LIST<STRING>, "
         f"values :: LIST<ANY>) :: ({_column})",
         f"Sets properties of {_entities} whose keys are values.",
         writes=True,
-    )(partial(_set, _choose))
+    )(partial(_set_properties, _choose))
     CREATION.procedure(
         f"apoc.create.remove{_what}Properties({_argument} :: ANY, keys :: LIST<STRING>) :: "
         f"({_column})",
         f"Removes properties of {_entities} whose keys are values.",
         writes=True,
-    )(partial(_remove, _choose))
+    )(partial(_remove_properties, _choose))
 
 
 # ----------------------------------------------------------------------------- virtual entities
 
 
-def _id(context: Context) -> int:
+def _virtual_id(context: Context) -> int:
     """A negative id for a virtual entity, unique within this run of the statement."""
     return next(context.virtual_ids())
 
 
 def virtual_node_of(context: Context, labels: Names, properties: Any) -> Node:
     held = properties_from(context, properties) if properties else {}
-    return Node(_id(context), tuple(_names(labels)), dict(held))
+    return Node(_virtual_id(context), tuple(_checked_names(labels)), dict(held))
 
 
 def virtual_relationship_of(
     context: Context, source: Any, type: str, properties: Mapping[str, Any] | None, target: Any
 ) -> Relationship:
     held = dict(properties or {})
-    return Relationship(_id(context), type, source.id, target.id, held)
+    return Relationship(_virtual_id(context), type, source.id, target.id, held)
 
 
 CREATION.function(
@@ -213,7 +222,9 @@ def virtual_relationship(
 def from_node(context: Context, node: Any, keys: Names) -> Node:
     labels = labels_from(context, node)
     held = properties_from(context, node)
-    return Node(_id(context), tuple(labels), {key: held[key] for key in keys if key in held})
+    return Node(
+        _virtual_id(context), tuple(labels), {key: held[key] for key in keys if key in held}
+    )
 
 
 # ----------------------------------------------------------------------------- UUIDs

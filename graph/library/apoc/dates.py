@@ -1,4 +1,9 @@
-"""``apoc.date`` (numbers of milliseconds and other units since 1970) and ``apoc.temporal``."""
+"""``apoc.date`` (numbers of milliseconds and other units since 1970) and ``apoc.temporal``.
+
+The two families use different pattern letters, as in APOC. ``apoc.date.parse`` and
+``apoc.date.format`` follow Java's ``SimpleDateFormat`` (``support/simple_dates.py``).
+``apoc.temporal.format`` follows ``DateTimeFormatter`` (``values/temporal/patterns.py``).
+"""
 
 import datetime as native
 import re
@@ -23,8 +28,8 @@ from rayft.graph.values.temporal.wide_dates import week_of
 
 DATES = Namespace()
 _FORMAT: Final = "yyyy-MM-dd HH:mm:ss"
-_MILLI: Final = 1_000_000
-_SECOND: Final = 1_000 * _MILLI
+_NANOS_PER_MILLI: Final = 1_000_000
+_NANOS_PER_SECOND: Final = 1_000 * _NANOS_PER_MILLI
 _FIELDS: Final = {
     name: field
     for names, field in (
@@ -40,11 +45,11 @@ _FIELDS: Final = {
     for name in names.split()
 }
 _NANOS: Final = {
-    "milli": _MILLI,
-    "second": _SECOND,
-    "minute": 60 * _SECOND,
-    "hour": 3600 * _SECOND,
-    "day": 86_400 * _SECOND,
+    "milli": _NANOS_PER_MILLI,
+    "second": _NANOS_PER_SECOND,
+    "minute": 60 * _NANOS_PER_SECOND,
+    "hour": 3600 * _NANOS_PER_SECOND,
+    "day": 86_400 * _NANOS_PER_SECOND,
 }
 # Maps each name of a time unit to the unit's length in nanoseconds.
 _UNITS: Final = {name: _NANOS[field] for name, field in _FIELDS.items() if field in _NANOS}
@@ -78,14 +83,14 @@ _DURATION_PATTERNS: Final = {
 }
 
 
-def _unit(name: str) -> int:
+def _unit_nanos(name: str) -> int:
     found = _UNITS.get(name.lower())
     if found is None:
         raise ValueError(f"The unit: {name} is not correct")
     return found
 
 
-def _whole(value: int, unit: int) -> int:
+def _truncated_quotient(value: int, unit: int) -> int:
     """Divide an integer by a unit, rounding towards zero."""
     return value // unit if value >= 0 else -(-value // unit)
 
@@ -108,9 +113,9 @@ def parse(
 ) -> int | None:
     if not time.strip():
         return None
-    now_ms = epoch_nanos(context.now) // _MILLI
+    now_ms = epoch_nanos(context.now) // _NANOS_PER_MILLI
     millis = parse_millis(time, format or _FORMAT, zone_of(zone), now_ms)
-    return _whole(millis * _MILLI, _unit(unit))
+    return _truncated_quotient(millis * _NANOS_PER_MILLI, _unit_nanos(unit))
 
 
 @DATES.function(
@@ -119,7 +124,9 @@ def parse(
     "A number of milliseconds, or of another unit, since 1970 as a date.",
 )
 def write(time: int, unit: str, format: str | None, zone: str | None) -> str:
-    return format_millis(time * _unit(unit) // _MILLI, format or _FORMAT, zone_of(zone))
+    return format_millis(
+        time * _unit_nanos(unit) // _NANOS_PER_MILLI, format or _FORMAT, zone_of(zone)
+    )
 
 
 @DATES.function(
@@ -135,7 +142,7 @@ def to_iso(time: int, unit: str) -> str:
     "A date such as 2024-05-17T12:30:00Z as a number of milliseconds since 1970.",
 )
 def from_iso(time: str) -> int:
-    return epoch_nanos(parse_date_time(time, UTC)) // _MILLI
+    return epoch_nanos(parse_date_time(time, UTC)) // _NANOS_PER_MILLI
 
 
 @DATES.function(
@@ -143,7 +150,7 @@ def from_iso(time: str) -> int:
     "Converts a timestamp to another unit.",
 )
 def convert(time: int, unit: str, other: str) -> int:
-    return _whole(time * _unit(unit), _unit(other))
+    return _truncated_quotient(time * _unit_nanos(unit), _unit_nanos(other))
 
 
 @DATES.function(
@@ -172,10 +179,10 @@ def field(time: int, unit: str, zone: str) -> int:
     name = _FIELDS.get(unit.lower())
     if name is None:
         raise ValueError(f"The unit: {unit} is not correct")
-    moment = date_time_of_instant(time * _MILLI, _zone(zone))
+    moment = date_time_of_instant(time * _NANOS_PER_MILLI, _zone(zone))
     if name == "weekday":
         return int(week_of(moment)[2])
-    return int(moment.nanosecond // _MILLI if name == "milli" else getattr(moment, name))
+    return int(moment.nanosecond // _NANOS_PER_MILLI if name == "milli" else getattr(moment, name))
 
 
 @DATES.function(
@@ -208,7 +215,7 @@ def _offset_name(found: Fields) -> str:
     volatile=True,
 )
 def current_timestamp(context: Context) -> int:
-    return epoch_nanos(context.real_now()) // _MILLI
+    return epoch_nanos(context.real_now()) // _NANOS_PER_MILLI
 
 
 @DATES.function("apoc.date.systemTimezone() :: STRING", "The time zone of the servers: UTC.")
@@ -273,5 +280,5 @@ def _duration_text(value: driver.Duration, token: re.Match[str]) -> str:
     context=True,
 )
 def to_zoned(context: Context, time: str, format: str, zone: str) -> driver.DateTime:
-    millis = parse_millis(time, format, zone_of(zone), epoch_nanos(context.now) // _MILLI)
-    return date_time_of_instant(millis * _MILLI, _zone(zone))
+    millis = parse_millis(time, format, zone_of(zone), epoch_nanos(context.now) // _NANOS_PER_MILLI)
+    return date_time_of_instant(millis * _NANOS_PER_MILLI, _zone(zone))

@@ -1,4 +1,10 @@
-"""``apoc.node``, ``apoc.nodes``, ``apoc.rel``, ``apoc.any`` and ``apoc.label``."""
+"""``apoc.node``, ``apoc.nodes``, ``apoc.rel``, ``apoc.any`` and ``apoc.label``.
+
+These are small functions and procedures on single nodes and relationships. A stored entity arrives
+as a reference (``NodeRef``, ``RelationshipRef``), whose data is read from ``context.root``. A
+virtual one arrives as a ``Node`` or ``Relationship``, which holds its own data. ``types`` is a
+filter such as ``'KNOWS>|<LIKES'``, which ``steps_of`` parses.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
@@ -32,7 +38,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 ENTITIES = Namespace()
 # The degree threshold for dense nodes.
-_DENSE = 50
+_DENSE_DEGREE = 50
 
 
 @ENTITIES.function(
@@ -98,6 +104,7 @@ def node_labels(context: Context, node: Any) -> list[str]:
 
 
 def _degrees(context: Context, ids: IntArray, types: str | None, direction: str | None) -> IntArray:
+    """Count each node's relationships. With a ``direction``, ``types`` is one plain type name."""
     totals = np.zeros(len(ids), np.int64)
     for step in [Way(direction, (types,) if types else None)] if direction else steps_of(types):
         context.deadline_check()
@@ -112,6 +119,7 @@ def _degree(context: Context, node: Any, types: str | None, direction: str | Non
 def _degree_column(
     direction: str | None, context: Context, arguments: Sequence[Vector], length: int
 ) -> Vector | None:
+    """Compute ``apoc.node.degree`` for a whole column, or return None to have it done by row."""
     nodes, types = (*arguments, Vector.constant("", 1))[:2]
     if nodes.kind is not Kind.NODE or len(nodes) != length or nodes.null_mask().any():
         return None
@@ -133,7 +141,7 @@ for _name, _way, _text in (
     )(lambda context, node, types, way=_way: _degree(context, node, types, way))
 
 
-def _joined(types: Any) -> str:
+def _type_filter(types: Any) -> str:
     """Join relationship types into a filter such as ``A|B``. A string is returned unchanged."""
     names = types if isinstance(types, list) or type(types) is tuple else [types or ""]
     if not all(isinstance(name, str) for name in names):
@@ -141,18 +149,18 @@ def _joined(types: Any) -> str:
     return "|".join(names)
 
 
-def _exists(context: Context, node: Any, types: Any) -> bool:
-    return _degree(context, node, _joined(types), None) > 0
+def _has_relationships(context: Context, node: Any, types: Any) -> bool:
+    return _degree(context, node, _type_filter(types), None) > 0
 
 
-def _each_exists(context: Context, node: Any, types: Any) -> dict[str, bool]:
-    parts = [part.strip() for part in _joined(types).split("|")]
-    return {part: _exists(context, node, part) for part in parts if part}
+def _has_each_type(context: Context, node: Any, types: Any) -> dict[str, bool]:
+    parts = [part.strip() for part in _type_filter(types).split("|")]
+    return {part: _has_relationships(context, node, part) for part in parts if part}
 
 
-def _types(context: Context, node: Any, types: Any) -> list[str]:
+def _relationship_types(context: Context, node: Any, types: Any) -> list[str]:
     found: dict[str, None] = {}
-    for step in steps_of(_joined(types)):
+    for step in steps_of(_type_filter(types)):
         edges = context.root.expand(ids_of([node]), step.direction, step.types)
         for start in range(0, len(edges[1]), HUB_ENTRIES):
             context.deadline_check()
@@ -165,17 +173,17 @@ ENTITIES.function(
     "apoc.node.relationship.exists(node :: NODE, relTypes = '' :: ANY) :: BOOLEAN",
     "Whether a node has relationships of some types.",
     context=True,
-)(_exists)
+)(_has_relationships)
 ENTITIES.function(
     "apoc.node.relationship.types(node :: NODE, relTypes = '' :: ANY) :: LIST<STRING>",
     "The types of a node's relationships.",
     context=True,
-)(_types)
+)(_relationship_types)
 ENTITIES.function(
     "apoc.node.relationships.exist(node :: NODE, relTypes = '' :: ANY) :: MAP",
     "For each of some types, whether a node has relationships of it.",
     context=True,
-)(_each_exists)
+)(_has_each_type)
 
 
 # ----------------------------------------------------------------------------- several nodes
@@ -201,12 +209,12 @@ def connected(context: Context, start: Any, end: Any, types: str | None) -> bool
     context=True,
 )
 def is_dense(context: Context, node: Any) -> bool:
-    return _degree(context, node, None, "both") > _DENSE
+    return _degree(context, node, None, "both") > _DENSE_DEGREE
 
 
 for _name, _result, _find, _text_ in (
-    ("relationship.types", "types", _types, "The types of each node's relationships."),
-    ("relationships.exist", "exists", _each_exists, "For each node, which of some types it has."),
+    ("relationship.types", "types", _relationship_types, "The types of each node's relationships."),
+    ("relationships.exist", "exists", _has_each_type, "For each node, which of some types it has."),
 ):
 
     def _for_each(

@@ -41,7 +41,7 @@ _QUOTES: Final[Mapping[Any, str]] = {
 }
 
 
-def _run(
+def _run_export_query(
     call: Call, text: str | None, file: str | None, config: Config
 ) -> tuple[tuple[str, ...], Iterator[dict[str, Any]]]:
     """The columns and the rows of the statement to export."""
@@ -95,24 +95,26 @@ class _JsonWriter:
         return json_value(self.context, value)
 
     def _node(self, node: NodeRef) -> dict[str, Any]:
-        held = properties_from(self.context, node) if self.node_properties else {}
+        properties = properties_from(self.context, node) if self.node_properties else {}
         parts = {
             "id": str(node.id),
             "labels": sorted(self.context.root.labels_of(node.id)),
-            "properties": json_value(self.context, held),
+            "properties": json_value(self.context, properties),
         }
         return {name: part for name, part in parts.items() if part}
 
     def _relationship(self, relationship: RelationshipRef) -> dict[str, Any]:
-        held = properties_from(self.context, relationship)
+        properties = properties_from(self.context, relationship)
         self.relationships += 1
-        self.properties += len(held)
+        self.properties += len(properties)
         start, end = (self._node(NodeRef(id)) for id in ends_of(self.context.root, relationship))
         parts = {
             "type": "relationship",
             "id": str(relationship.id),
             "label": _type(self.context, relationship),
-            "properties": json_value(self.context, held if self.relationship_properties else {}),
+            "properties": json_value(
+                self.context, properties if self.relationship_properties else {}
+            ),
             "start": start,
             "end": end,
         }
@@ -129,7 +131,7 @@ def export_json(call: Call, text: str | None, file: str | None, config: Any) -> 
     form = str(config.get("jsonFormat", "JSON_LINES")).upper()
     if form not in _JSON_FORMATS:
         raise ValueError(f"`jsonFormat` must be one of {', '.join(_JSON_FORMATS)}.")
-    fields, rows = _run(call, text, file, config)
+    fields, rows = _run_export_query(call, text, file, config)
     of_nodes = bool(config.get("writeNodeProperties", True))
     of_relationships = bool(config.get("writeRelationshipProperties", of_nodes))
     writer = _JsonWriter(call.execution.context, of_nodes, of_relationships)
@@ -137,6 +139,7 @@ def export_json(call: Call, text: str | None, file: str | None, config: Any) -> 
     data = f"[{','.join(lines)}]" if form == "ARRAY_JSON" else "\n".join(lines)
     counts = (writer.nodes, writer.relationships, writer.properties)
     written = len(lines) + writer.nodes + writer.relationships
+    # The values are those of the columns ``_PROGRESS``.
     yield None, _source(fields), "json", *counts, 0, written, -1, int(not lines), True, data
 
 
@@ -153,7 +156,7 @@ def _limited(lines: Iterator[str]) -> Iterator[str]:
         yield line
 
 
-def _in_cell(context: Context, value: Any) -> Any:
+def _cell_json(context: Context, value: Any) -> Any:
     """Convert a value for the JSON text in a CSV cell."""
     if type(value) in (NodeRef, RelationshipRef):
         held = json_value(context, properties_from(context, value))
@@ -166,9 +169,9 @@ def _in_cell(context: Context, value: Any) -> Any:
     if type(value) is PathRef:
         value = elements(value)
     if isinstance(value, dict):
-        return {key: _in_cell(context, item) for key, item in value.items()}
+        return {key: _cell_json(context, item) for key, item in value.items()}
     if type(value) in (list, tuple):
-        return [_in_cell(context, item) for item in value]
+        return [_cell_json(context, item) for item in value]
     return json_value(context, value)
 
 
@@ -194,7 +197,7 @@ class _ApocCsvWriter:
             return '""' if self.quotes == "always" and not self.marks_nulls else ""
         nested = type(value) in (list, tuple, dict, NodeRef, RelationshipRef, PathRef, bytes)
         if nested or isinstance(value, driver.Point):
-            text = json_text(_in_cell(self.context, value))
+            text = json_text(_cell_json(self.context, value))
         elif isinstance(value, str) and not self.is_raw:
             text = guarded(value)
         else:
@@ -219,7 +222,7 @@ def export_csv(call: Call, text: str | None, file: str | None, config: Any) -> I
         raise ValueError("`batchSize` must be a positive Integer.")
     if quotes not in _QUOTES:
         raise ValueError("`quotes` must be 'always', 'ifNeeded' or 'none'.")
-    fields, rows = _run(call, text, file, config)
+    fields, rows = _run_export_query(call, text, file, config)
     delimiter = str(config.get("delim") or ",")
     marks_nulls = bool(config.get("differentiateNulls"))
     writer = _ApocCsvWriter(

@@ -2,6 +2,10 @@
 
 The summaries consist of *virtual* nodes and relationships, which are returned but not stored. A
 *link* is a relationship, and a *place* is the index of a group of nodes.
+
+For example, ``apoc.nodes.group(['Person'], ['city'])`` returns one virtual ``Person`` for each
+city, with the number of its members, and one virtual relationship for each type between two cities.
+``collapse`` shows the given nodes as a single one. The three procedures are independent.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -36,10 +40,11 @@ class _EntityGroup:
     """A group of entities that is summarised as one virtual node or relationship."""
 
     name: str  # a label or a type
-    shared: dict[str, Any] = field(default_factory=dict)
-    members: list[dict[str, Any]] = field(default_factory=list)
+    shared: dict[str, Any] = field(default_factory=dict)  # the values that define the group
+    members: list[dict[str, Any]] = field(default_factory=list)  # each member's properties
 
     def properties(self, wanted: Map) -> dict[str, Any]:
+        """Return the shared values, and aggregates: ``{age: 'max'}`` adds ``max_age``."""
         result = dict(self.shared)
         for key, functions in wanted.items():
             values = [member[key] for member in self.members if member.get(key) is not None]
@@ -47,15 +52,15 @@ class _EntityGroup:
                 name = f"{function}_{key}"
                 if key == _ALL:
                     result[name] = len(self.members)
-                elif values and function in _FUNCTIONS:
-                    result[name] = _FUNCTIONS[function](values)
+                elif values and function in _AGGREGATIONS:
+                    result[name] = _AGGREGATIONS[function](values)
                 elif values:
-                    known = ", ".join(_FUNCTIONS)
+                    known = ", ".join(_AGGREGATIONS)
                     raise ValueError(f"`{function}` is not a supported aggregation: use {known}.")
         return result
 
 
-_FUNCTIONS: Final[dict[str, Callable[[list[Any]], Any]]] = {
+_AGGREGATIONS: Final[dict[str, Callable[[list[Any]], Any]]] = {
     "avg": fmean,
     "collect": list,
     "count": len,
@@ -87,7 +92,7 @@ def group(
     virtual_nodes = {}
     for place, entity_group in enumerate(nodes):
         properties_of_group = entity_group.properties(of_nodes)
-        if _within(limits, entity_group.name, properties_of_group):
+        if _passes_limits(limits, entity_group.name, properties_of_group):
             virtual_nodes[place] = virtual_node_of(
                 context, [entity_group.name], properties_of_group
             )
@@ -98,7 +103,7 @@ def group(
         if (
             source in virtual_nodes
             and target in virtual_nodes
-            and _within(limits, type, properties_of_group)
+            and _passes_limits(limits, type, properties_of_group)
         ):
             link = virtual_relationship_of(
                 context, virtual_nodes[source], type, properties_of_group, virtual_nodes[target]
@@ -109,6 +114,7 @@ def group(
         place for place in virtual_nodes if options.get("orphans", True) or place in connected
     ]
     nodes_max, links_max = (int(options.get(name, -1)) for name in ("limitNodes", "relsPerNode"))
+    # Yield a row for each relationship that leaves a node, or a single row if none does.
     for place in chosen if nodes_max < 0 else chosen[:nodes_max]:
         node = virtual_nodes[place]
         node_links = outgoing.get(place, [])
@@ -167,7 +173,7 @@ def _link_groups(
     return groups
 
 
-def _within(limits: Map, name: str, held: Map) -> bool:
+def _passes_limits(limits: Map, name: str, held: Map) -> bool:
     """Whether a node or relationship passes filters such as ``{'Person.count_*.min': 2}``."""
     for key, value in held.items():
         least, most = (limits.get(f"{name}.{key}.{end}") for end in ("min", "max"))
@@ -247,12 +253,12 @@ def _cycles(
     # Map each successor to one relationship that leads to it.
     firsts = dict(zip(onward[2].tolist(), onward[1].tolist(), strict=True))
     for first, relationship in firsts.items():
-        back = _way(call, first, node.id, types, most)
+        back = _shortest_path(call, first, node.id, types, most)
         if back is not None:
             yield PathRef((node.id, *back.nodes), (relationship, *back.relationships))
 
 
-def _way(
+def _shortest_path(
     call: Call, start: int, end: int, types: tuple[str, ...] | None, most: int | None
 ) -> PathRef | None:
     """A shortest path between two nodes, found breadth first."""

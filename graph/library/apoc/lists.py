@@ -1,6 +1,14 @@
 """``apoc.coll``: functions of lists.
 
 Results that are sets keep the order in which their elements first occur.
+
+Each decorator declares a Cypher function by its signature and description
+(``support/definition.py``). A null first argument gives null, unless ``nulls=True``. ``vector`` and
+``kernel`` name optional faster forms that handle a whole column, and must give the same results.
+``@walks``, ``@prints`` and ``@demands`` estimate a call's memory before it runs.
+
+Elements are compared by their *equality keys* (``group_key``, or ``identities`` for a whole list),
+under which 1 equals 1.0, as in DISTINCT.
 """
 
 import itertools
@@ -59,7 +67,7 @@ def _distinct(items: List) -> dict[Any, Any]:
     return found
 
 
-def _keys(items: List) -> set[Any]:
+def _equality_keys(items: List) -> set[Any]:
     return set(identities(items))
 
 
@@ -68,7 +76,7 @@ def _lacking(items: List, others: List) -> list[Any]:
     return [*itertools.filterfalse({*others}.__contains__, items)]
 
 
-def _whole(value: float) -> float:
+def _int_if_whole(value: float) -> float:
     """Convert a float to an integer if it has no fraction."""
     return int(value) if math.isfinite(value) and value == int(value) else value
 
@@ -120,7 +128,7 @@ def deviation(coll: List, corrected: bool) -> float | None:
     mean = sum(coll) / len(coll)
     apart = [value - mean for value in coll]
     squares = sum(each * each for each in apart) - sum(apart) ** 2 / len(coll)
-    return _whole(math.sqrt(squares / (len(coll) - corrected)))
+    return _int_if_whole(math.sqrt(squares / (len(coll) - corrected)))
 
 
 @LISTS.function(
@@ -128,10 +136,14 @@ def deviation(coll: List, corrected: bool) -> float | None:
     "The sum up to each element.",
 )
 def running_total(items: List) -> list[float] | None:
-    return [_whole(each) for each in itertools.accumulate(map(float, items))] if items else None
+    return (
+        [_int_if_whole(each) for each in itertools.accumulate(map(float, items))] if items else None
+    )
 
 
 def _extreme(coll: List, sign: int) -> Any:
+    """Return the greatest element if ``sign`` is 1, and the least if it is -1."""
+    # Without a key function, Python orders these elements as Cypher does.
     if order_key_for(coll) is None:
         return (max if sign > 0 else min)(coll, default=None)
     best = coll[0]
@@ -247,7 +259,8 @@ def split(call: Call, values: List | None, value: Any) -> Iterator[tuple[Any]]:
     yield from ((list(run),) for is_part, run in runs if is_part)
 
 
-_LETTERS: tuple[tuple[str, str, Callable[[Any], Any]], ...] = (
+# The columns of ``apoc.coll.elements``: a name's suffix, its type, and how a value is converted.
+_TYPED_COLUMNS: tuple[tuple[str, str, Callable[[Any], Any]], ...] = (
     ("", "ANY", lambda v: v),
     ("s", "STRING", lambda v: v if isinstance(v, str) else None),
     ("i", "INTEGER", lambda v: int(v) if type(v) in (int, float) else None),
@@ -262,7 +275,7 @@ _LETTERS: tuple[tuple[str, str, Callable[[Any], Any]], ...] = (
 _ELEMENTS_MAX = 10
 _ELEMENT_COLUMNS = ", ".join(
     f"_{place}{letter} :: {kind}"
-    for letter, kind, _ in _LETTERS
+    for letter, kind, _ in _TYPED_COLUMNS
     for place in range(1, _ELEMENTS_MAX + 1)
 )
 
@@ -275,7 +288,7 @@ _ELEMENT_COLUMNS = ", ".join(
 def elements(call: Call, values: List, limit: int, offset: int) -> Iterator[tuple[Any, ...]]:
     found = list(values[offset:] if limit < 0 else values[offset : offset + limit])[:_ELEMENTS_MAX]
     filled = found + [None] * (_ELEMENTS_MAX - len(found))
-    yield (*(of(value) for _, _, of in _LETTERS for value in filled), len(found))
+    yield (*(of(value) for _, _, of in _TYPED_COLUMNS for value in filled), len(found))
 
 
 # ----------------------------------------------------------------------------- contents
@@ -317,7 +330,7 @@ def contains_all(coll: List | None, values: List | None) -> bool:
 def contains_all_sorted(coll: List | None, values: List | None) -> bool:
     if coll is None or values is None or any(value is None for value in values):
         return False
-    return _keys(values) <= _keys(coll)
+    return _equality_keys(values) <= _equality_keys(coll)
 
 
 @LISTS.function(
@@ -339,7 +352,7 @@ def is_equal_collection(first: List | None, second: List | None) -> bool:
 )
 @walks
 def different(values: List | None) -> bool:
-    return values is not None and len(_keys(values)) == len(values)
+    return values is not None and len(_equality_keys(values)) == len(values)
 
 
 @LISTS.function(
@@ -350,7 +363,7 @@ def different(values: List | None) -> bool:
 )
 @walks
 def contains_duplicates(coll: List | None) -> bool:
-    return len(_keys(coll or ())) < len(coll or ())
+    return len(_equality_keys(coll or ())) < len(coll or ())
 
 
 def _is_nested(value: Any) -> bool:
@@ -475,7 +488,7 @@ def union_all(first: List | None, second: List | None) -> List | None:
 )
 @walks
 def subtract(first: List, second: List | None) -> list[Any]:
-    gone = _keys(second or ())
+    gone = _equality_keys(second or ())
     return [item for key, item in _distinct(first).items() if key not in gone]
 
 
@@ -486,7 +499,7 @@ def subtract(first: List, second: List | None) -> list[Any]:
 )
 @walks
 def remove_all(first: List, second: List | None) -> list[Any]:
-    gone = _keys(second or ())
+    gone = _equality_keys(second or ())
     return [item for item, key in zip(first, identities(first), strict=True) if key not in gone]
 
 
@@ -498,7 +511,7 @@ def remove_all(first: List, second: List | None) -> list[Any]:
 )
 @walks
 def intersection(first: List | None, second: List | None) -> list[Any]:
-    kept = _keys(second or ())
+    kept = _equality_keys(second or ())
     return [item for key, item in _distinct(first or ()).items() if key in kept]
 
 
@@ -511,7 +524,7 @@ def intersection(first: List | None, second: List | None) -> list[Any]:
 def disjunction(first: List | None, second: List | None) -> List | None:
     if first is None or second is None:
         return second if first is None else first
-    both = _keys(first) & _keys(second)
+    both = _equality_keys(first) & _equality_keys(second)
     return [item for key, item in _distinct([*first, *second]).items() if key not in both]
 
 
@@ -723,13 +736,14 @@ def ordered_maps(coll: List | None, name: str) -> list[Any]:
     "Sorts maps by keys, each descending unless its name begins with ^.",
 )
 def ordered_by_many(coll: List, names: List | None, limit: int, skip: int) -> list[Any]:
-    found = list(coll)
-    present = {key for item in found for key in item} if len(names or ()) > 1 else None
+    maps = list(coll)
+    present_keys = {key for item in maps for key in item} if len(names or ()) > 1 else None
+    # The sort is stable, so sort by the least important key first.
     for name in reversed(dict.fromkeys(names or ())):
-        if present is None or name.removeprefix("^") in present:
-            found = _sorted_by(found, name, _value_in)
-    found = found[max(skip, 0) :]
-    return found if limit == -1 else found[:limit]
+        if present_keys is None or name.removeprefix("^") in present_keys:
+            maps = _sorted_by(maps, name, _value_in)
+    maps = maps[max(skip, 0) :]
+    return maps if limit == -1 else maps[:limit]
 
 
 # ----------------------------------------------------------------------------- random selection

@@ -22,6 +22,7 @@ LOCKING = Namespace()
 
 
 def _lock(call: Call, *lists: Sequence[Any] | None) -> None:
+    """Lock entities, by setting a reserved property that they never have to null."""
     for entities in lists:
         for entity in entities or ():
             if entity is not None:
@@ -44,7 +45,7 @@ for _name, _arguments, _what in (
     )(_lock)
 
 
-def _atomic(name: str, arguments: str, text: str, change: Callable[..., Any]) -> None:
+def _declare_atomic(name: str, arguments: str, text: str, change: Callable[..., Any]) -> None:
     """Declare a procedure that sets a property to ``change(call, entity, old, *arguments)``."""
 
     def run(call: Call, entity: Any, key: str, *given: Any) -> Iterator[Any]:
@@ -53,6 +54,7 @@ def _atomic(name: str, arguments: str, text: str, change: Callable[..., Any]) ->
         old = properties_in(call.changes.root_of(entity), entity).get(key)
         if old is None and change is not _evaluated:
             raise ValueError(f"there is no property {quoted_name(key)}.")
+        # The last argument, ``retryAttempts``, is not needed, and is ignored.
         new = change(call, entity, old, *given[:-1])
         call.changes.set_property(entity, key, new)
         yield entity, key, old, new
@@ -75,7 +77,7 @@ def _sum(old: Any, number: float) -> Any:
     return total
 
 
-def _joined(call: Call, entity: Any, old: Any, ending: str) -> str:
+def _concatenated(call: Call, entity: Any, old: Any, ending: str) -> str:
     text = text_of(old)
     check_chars(len(text) + len(ending))
     return text + ending
@@ -98,6 +100,7 @@ def _removed(call: Call, entity: Any, old: Any, position: int) -> list[Any]:
 
 
 def _evaluated(call: Call, entity: Any, old: Any, operation: str) -> Any:
+    """Evaluate the expression of ``apoc.atomic.update``, in which ``n`` is the entity."""
     call.changes.flush()
     text = "RETURN " + operation
     rows = run_statement(call.execution, text, {"n": entity}, writes=False)
@@ -108,12 +111,16 @@ def _evaluated(call: Call, entity: Any, old: Any, operation: str) -> Any:
 
 
 _NUMBER = "number :: INTEGER | FLOAT"
-_atomic("add", _NUMBER, "Adds a number to a property.", lambda _, __, old, n: _sum(old, n))
-_atomic("subtract", _NUMBER, "Subtracts from a property.", lambda _, __, old, n: _sum(old, -n))
-_atomic("concat", "string :: STRING", "Appends a string to a property.", _joined)
-_atomic("insert", "position :: INTEGER, value :: ANY", "Inserts a value into a list.", _inserted)
-_atomic("remove", "position :: INTEGER", "Removes an element from a list.", _removed)
-_atomic(
+_declare_atomic("add", _NUMBER, "Adds a number to a property.", lambda _, __, old, n: _sum(old, n))
+_declare_atomic(
+    "subtract", _NUMBER, "Subtracts from a property.", lambda _, __, old, n: _sum(old, -n)
+)
+_declare_atomic("concat", "string :: STRING", "Appends a string to a property.", _concatenated)
+_declare_atomic(
+    "insert", "position :: INTEGER, value :: ANY", "Inserts a value into a list.", _inserted
+)
+_declare_atomic("remove", "position :: INTEGER", "Removes an element from a list.", _removed)
+_declare_atomic(
     "update",
     "operation :: STRING",
     "Sets a property to the value of an expression, in which n is the node or relationship.",

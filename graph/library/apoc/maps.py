@@ -1,4 +1,9 @@
-"""``apoc.map``: functions of maps."""
+"""``apoc.map``: functions of maps.
+
+Each decorator declares a Cypher function by its signature and description
+(``support/definition.py``). A null first argument gives null, unless ``nulls=True``. ``@walks`` and
+``@demands`` estimate a call's memory before it runs. No function changes its arguments.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
@@ -72,7 +77,7 @@ def from_nodes(context: Context, label: str, key: str) -> Map:
     return found
 
 
-def _grouped(context: Context, values: List, key: str) -> Iterable[tuple[str, Any]]:
+def _keyed_by_property(context: Context, values: List, key: str) -> Iterable[tuple[str, Any]]:
     for value in values:
         id = property_from(context, value, key)
         if id is not None:
@@ -85,7 +90,7 @@ def _grouped(context: Context, values: List, key: str) -> Iterable[tuple[str, An
     context=True,
 )
 def group_by(context: Context, values: List, key: str) -> Map:
-    return dict(_grouped(context, values, key))
+    return dict(_keyed_by_property(context, values, key))
 
 
 @MAPS.function(
@@ -95,7 +100,7 @@ def group_by(context: Context, values: List, key: str) -> Map:
 )
 def group_by_multi(context: Context, values: List, key: str) -> Map:
     found: dict[str, list[Any]] = {}
-    for id, value in _grouped(context, values, key):
+    for id, value in _keyed_by_property(context, values, key):
         found.setdefault(id, []).append(value)
     return found
 
@@ -119,7 +124,7 @@ def merge_list(maps: List) -> Map:
     return {key: value for map in maps for key, value in (map or {}).items()}
 
 
-def _defaults(keys: List, given: List | None) -> Iterable[tuple[str, Any]]:
+def _with_defaults(keys: List, given: List | None) -> Iterable[tuple[str, Any]]:
     known = given or ()
     return ((key, known[i] if i < len(known) else None) for i, key in enumerate(keys))
 
@@ -140,7 +145,7 @@ def get(map: Map, key: str, default: Any, fail: bool) -> Any:
     "The values of keys, or their defaults; fails if there is neither.",
 )
 def mget(map: Map, keys: List | None, given: List, fail: bool) -> Any:
-    return keys and [get(map, key, value, fail) for key, value in _defaults(keys, given)]
+    return keys and [get(map, key, value, fail) for key, value in _with_defaults(keys, given)]
 
 
 @MAPS.function(
@@ -151,10 +156,10 @@ def mget(map: Map, keys: List | None, given: List, fail: bool) -> Any:
 def submap(map: Map, keys: List | None, given: List, fail: bool) -> Any:
     if keys is None:
         return None
-    return {key: get(map, key, value, fail) for key, value in _defaults(keys, given)}
+    return {key: get(map, key, value, fail) for key, value in _with_defaults(keys, given)}
 
 
-def _changed(make: Callable[..., Map | None]) -> Callable[..., Map]:
+def _entry_setter(make: Callable[..., Map | None]) -> Callable[..., Map]:
     """Build a function such as ``apoc.map.setKey``, which adds entries to a map.
 
     ``make`` builds the new entries from the function's remaining arguments.
@@ -178,23 +183,24 @@ for _name, _arguments, _make in (
         f"apoc.map.{_name}(map :: MAP, {_arguments}) :: MAP",
         "The map with these keys added or replaced.",
         nulls=True,
-    )(_changed(_make))
+    )(_entry_setter(_make))
 
 
-def _without(held: Map, keys: frozenset[str], deep: bool) -> dict[str, Any]:
-    found = {key: value for key, value in held.items() if key not in keys}
+def _without(source: Map, keys: frozenset[str], deep: bool) -> dict[str, Any]:
+    """Copy a map without ``keys``. With ``deep``, also clean nested maps, and drop empty values."""
+    result = {key: value for key, value in source.items() if key not in keys}
     if not deep:
-        return found
-    check_size(found)
-    for key, value in list(found.items()):
+        return result
+    check_size(result)
+    for key, value in list(result.items()):
         if isinstance(value, dict):
-            found[key] = _without(value, keys, deep)
+            result[key] = _without(value, keys, deep)
         elif type(value) is list:
             items = [_without(v, keys, deep) if isinstance(v, dict) else v for v in value]
-            found[key] = [item for item in items if item != {}]
-        if found[key] in ({}, []):
-            del found[key]
-    return found
+            result[key] = [item for item in items if item != {}]
+        if result[key] in ({}, []):
+            del result[key]
+    return result
 
 
 @MAPS.function(
@@ -278,16 +284,16 @@ def _leaves(held: Map, prefix: str, delimiter: str) -> Iterable[tuple[str, Any]]
     "A map of maps from one whose keys are joined by a delimiter.",
 )
 def unflatten(map: Map, delimiter: str | None) -> Map:
-    found: dict[str, Any] = {}
+    result: dict[str, Any] = {}
     owned: dict[int, Map] = {}  # the maps created here, keyed by id(); only these may change
-    for whole, value in map.items():
-        *path, last = whole.split((delimiter or "").strip() or ".")
-        level = found
+    for joined_key, value in map.items():
+        *path, last = joined_key.split((delimiter or "").strip() or ".")
+        level = result
         for key in path:
             inner = level.get(key, {})
             if not isinstance(inner, dict):
                 raise ValueError(
-                    f"the key `{whole}` cannot be nested, because `{key}` already has a value "
+                    f"the key `{joined_key}` cannot be nested, because `{key}` already has a value "
                     "that is not a map."
                 )
             if id(inner) not in owned:
@@ -295,7 +301,7 @@ def unflatten(map: Map, delimiter: str | None) -> Map:
                 owned[id(inner)] = inner
             level = inner
         level[last] = value
-    return found
+    return result
 
 
 @MAPS.function(

@@ -1,4 +1,10 @@
-"""``apoc.meta`` and ``apoc.schema``: schema introspection for tools."""
+"""``apoc.meta`` and ``apoc.schema``: schema introspection for tools.
+
+Most procedures here format the result of ``survey`` (``procedures/graph_schema.py``), which counts
+the whole graph. Its ``nodes`` has a *group* for each combination of labels, and ``relationships``
+one for each type. Its ``connections`` has one for each (type, source, target), where source and
+target are indexes into ``nodes``.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -37,13 +43,14 @@ class _NameFilter:
 
         self._labels = names("includeLabels", "labels")
         self._types = names("includeRels", "rels")
-        self._excluded = names("excludeLabels", "excludes"), names("excludeRels")
+        self._excluded_labels = names("excludeLabels", "excludes")
+        self._excluded_types = names("excludeRels")
 
     def has_label(self, name: str) -> bool:
-        return name not in self._excluded[0] and (not self._labels or name in self._labels)
+        return name not in self._excluded_labels and (not self._labels or name in self._labels)
 
     def has_type(self, name: str) -> bool:
-        return name not in self._excluded[1] and (not self._types or name in self._types)
+        return name not in self._excluded_types and (not self._types or name in self._types)
 
 
 def _graph(call: Call, config: Config) -> Iterator[Any]:
@@ -54,34 +61,36 @@ def _graph(call: Call, config: Config) -> Iterator[Any]:
     negative, since nothing is stored.
     """
     root = call.root
-    choice = _NameFilter(config)
-    found = survey(root, call.budget, properties=False)
-    joined = joined_labels(found)
-    labels = [label for label in sorted(root.labels()) if choice.has_label(label)]
+    name_filter = _NameFilter(config)
+    counted = survey(root, call.budget, properties=False)
+    joined = joined_labels(counted)
+    labels = [label for label in sorted(root.labels()) if name_filter.has_label(label)]
     ids = {label: -number for number, label in enumerate(labels, 1)}
     nodes = [
         Node(id, (label,), {"name": label, "count": root.label_count(label)})
         for label, id in ids.items()
     ]
-    leaving, entering = _ends(found)
+    leaving, entering = _counts_by_end_label(counted)
     relationships: list[Relationship] = []
-    for one, name, other in sorted(joined):
-        if one in ids and other in ids and choice.has_type(name):
-            counts = {"out": leaving[one, name], "in": entering[other, name]}
-            held = {"type": name, "count": root.type_count(name), **counts}
+    for source, name, target in sorted(joined):
+        if source in ids and target in ids and name_filter.has_type(name):
+            counts = {"out": leaving[source, name], "in": entering[target, name]}
+            properties = {"type": name, "count": root.type_count(name), **counts}
             number = -len(relationships) - 1
-            relationships.append(Relationship(number, name, ids[one], ids[other], held))
+            relationships.append(Relationship(number, name, ids[source], ids[target], properties))
     yield nodes, relationships
 
 
-def _ends(found: Survey) -> tuple[Counter[tuple[str, str]], Counter[tuple[str, str]]]:
+def _counts_by_end_label(
+    counted: Survey,
+) -> tuple[Counter[tuple[str, str]], Counter[tuple[str, str]]]:
     """Count the outgoing and the incoming relationships for each (node label, type) pair."""
     leaving: Counter[tuple[str, str]] = Counter()
     entering: Counter[tuple[str, str]] = Counter()
-    for (name, source, target), group in found.connections.items():
-        for label in found.nodes[source].labels:
+    for (name, source, target), group in counted.connections.items():
+        for label in counted.nodes[source].labels:
             leaving[label, name] += group.count
-        for label in found.nodes[target].labels:
+        for label in counted.nodes[target].labels:
             entering[label, name] += group.count
     return leaving, entering
 
@@ -109,11 +118,11 @@ for _name, _argument, _text in (
 )
 def stats(call: Call) -> Iterator[Any]:
     root = call.root
-    leaving, entering = _ends(survey(root, call.budget, properties=False))
+    leaving, entering = _counts_by_end_label(survey(root, call.budget, properties=False))
     types = {f"()-[:{name}]->()": root.type_count(name) for name in root.types()}
     types |= {f"(:{label})-[:{name}]->()": count for (label, name), count in leaving.items()}
     types |= {f"()-[:{name}]->(:{label})": count for (label, name), count in entering.items()}
-    found = {
+    totals = {
         "labelCount": len(root.labels()),
         "relTypeCount": len(root.types()),
         "propertyKeyCount": len(root.keys()),
@@ -123,7 +132,7 @@ def stats(call: Call) -> Iterator[Any]:
         "relTypes": types,
     }
     counts = {name: root.type_count(name) for name in root.types()}
-    yield (*found.values(), counts, found)
+    yield (*totals.values(), counts, totals)
 
 
 @META.function(
@@ -140,13 +149,16 @@ def count_nodes(context: Any, labels: Any, config: Config) -> int:
 
 # ----------------------------------------------------------------------------- properties
 
-_OBSERVED = (
+_PROPERTY_COLUMNS = (
     "propertyName :: STRING, propertyTypes :: LIST<STRING>, mandatory :: BOOLEAN, "
     "propertyObservations :: INTEGER, totalObservations :: INTEGER"
 )
 
 
-def _observed(call: Call, entity: str, names: tuple[str, ...], group: SchemaGroup) -> Iterator[Any]:
+def _property_rows(
+    call: Call, entity: str, names: tuple[str, ...], group: SchemaGroup
+) -> Iterator[Any]:
+    """Yield a row of ``_PROPERTY_COLUMNS`` for each property of a group of entities."""
     required = {
         key
         for name in names
@@ -163,31 +175,31 @@ def _observed(call: Call, entity: str, names: tuple[str, ...], group: SchemaGrou
 
 @META.procedure(
     f"apoc.meta.nodeTypeProperties(config = {{}} :: MAP) :: (nodeType :: STRING, "
-    f"nodeLabels :: LIST<STRING>, {_OBSERVED})",
+    f"nodeLabels :: LIST<STRING>, {_PROPERTY_COLUMNS})",
     "The properties of nodes by their sets of labels, with how many have them.",
 )
 def node_types(call: Call, config: Config) -> Iterator[Any]:
-    choice = _NameFilter(config)
+    name_filter = _NameFilter(config)
     for group in survey(call.root, call.budget).nodes:
-        if group.count and (not group.labels or any(map(choice.has_label, group.labels))):
+        if group.count and (not group.labels or any(map(name_filter.has_label, group.labels))):
             name = ":".join(f"`{label}`" for label in group.labels)
-            for row in _observed(call, NODE, group.labels, group):
+            for row in _property_rows(call, NODE, group.labels, group):
                 yield f":{name}", list(group.labels), *row
 
 
 @META.procedure(
     f"apoc.meta.relTypeProperties(config = {{}} :: MAP) :: (relType :: STRING, "
-    f"sourceNodeLabels :: LIST<STRING>, targetNodeLabels :: LIST<STRING>, {_OBSERVED})",
+    f"sourceNodeLabels :: LIST<STRING>, targetNodeLabels :: LIST<STRING>, {_PROPERTY_COLUMNS})",
     "The properties of relationships by type and by the labels of their ends.",
 )
 def relationship_types(call: Call, config: Config) -> Iterator[Any]:
-    choice = _NameFilter(config)
-    found = survey(call.root, call.budget)
-    for name, source, target in sorted(found.connections):
-        if choice.has_type(name):
-            both = [list(found.nodes[end].labels) for end in (source, target)]
-            for row in _observed(call, "relationship", (name,), found.relationships[name]):
-                yield f":`{name}`", *both, *row
+    name_filter = _NameFilter(config)
+    counted = survey(call.root, call.budget)
+    for name, source, target in sorted(counted.connections):
+        if name_filter.has_type(name):
+            end_labels = [list(counted.nodes[end].labels) for end in (source, target)]
+            for row in _property_rows(call, "relationship", (name,), counted.relationships[name]):
+                yield f":`{name}`", *end_labels, *row
 
 
 @META.procedure(
@@ -195,32 +207,36 @@ def relationship_types(call: Call, config: Config) -> Iterator[Any]:
     "A map of labels and types with their properties and what joins them.",
 )
 def schema(call: Call, config: Config) -> Iterator[Any]:
-    found = survey(call.root, call.budget)
-    types = found.relationships
-    held = {name: _described(call, "relationship", name, group) for name, group in types.items()}
+    counted = survey(call.root, call.budget)
+    types = counted.relationships
+    properties_by_type = {
+        name: _property_map(call, "relationship", name, group) for name, group in types.items()
+    }
     value: dict[str, Any] = {
-        name: {"type": "relationship", "count": group.count, "properties": held[name]}
+        name: {"type": "relationship", "count": group.count, "properties": properties_by_type[name]}
         for name, group in types.items()
         if group.count
     }
-    others: dict[str, dict[str, None]] = {}
-    for group in found.nodes:
+    companion_labels: dict[str, dict[str, None]] = {}
+    for group in counted.nodes:
         if group.count:
             for label in group.labels:
-                others.setdefault(label, {}).update(dict.fromkeys(group.labels))
-    joins = _joins(found, held)
+                companion_labels.setdefault(label, {}).update(dict.fromkeys(group.labels))
+    joins = _relationships_by_label(counted, properties_by_type)
     for label in call.root.labels():
         value[label] = {
             "type": "node",
             "count": call.root.label_count(label),
-            "labels": [other for other in others.get(label, ()) if other != label],
-            "properties": _described(call, NODE, label, found.labels.get(label, SchemaGroup(()))),
+            "labels": [other for other in companion_labels.get(label, ()) if other != label],
+            "properties": _property_map(
+                call, NODE, label, counted.labels.get(label, SchemaGroup(()))
+            ),
             "relationships": joins.get(label, {}),
         }
     yield (value,)
 
 
-def _described(call: Call, entity: str, name: str, group: SchemaGroup) -> dict[str, Any]:
+def _property_map(call: Call, entity: str, name: str, group: SchemaGroup) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for key, unique, indexed, required, kind, is_list in described(call.root, entity, name, group):
         last = {"unique": unique} if entity == NODE else {"array": is_list}
@@ -228,18 +244,20 @@ def _described(call: Call, entity: str, name: str, group: SchemaGroup) -> dict[s
     return found
 
 
-def _joins(found: Survey, properties: dict[str, Any]) -> dict[str, dict[str, Any]]:
+def _relationships_by_label(
+    counted: Survey, properties: dict[str, Any]
+) -> dict[str, dict[str, Any]]:
     """Describe the relationship types of each label's nodes, keyed by label and then by type.
 
     If a type occurs in both directions, only the outgoing one is reported.
     """
     joins: dict[str, dict[str, Any]] = {}
-    connections = sorted(found.connections.items())
+    connections = sorted(counted.connections.items())
     for direction in ("out", "in"):
         for (name, *ends), group in connections:
             here, there = ends if direction == "out" else reversed(ends)
-            for label in found.nodes[here].labels:
-                held = joins.setdefault(label, {}).setdefault(
+            for label in counted.nodes[here].labels:
+                entry = joins.setdefault(label, {}).setdefault(
                     name,
                     {
                         "count": 0,
@@ -248,11 +266,11 @@ def _joins(found: Survey, properties: dict[str, Any]) -> dict[str, dict[str, Any
                         "properties": properties[name],
                     },
                 )
-                if held["direction"] == direction:
-                    held["count"] += group.count
-                    held["labels"].update(dict.fromkeys(found.nodes[there].labels))
-    for held in chain.from_iterable(map(dict.values, joins.values())):
-        held["labels"] = list(held["labels"])
+                if entry["direction"] == direction:
+                    entry["count"] += group.count
+                    entry["labels"].update(dict.fromkeys(counted.nodes[there].labels))
+    for entry in chain.from_iterable(map(dict.values, joins.values())):
+        entry["labels"] = list(entry["labels"])
     return joins
 
 
@@ -293,7 +311,9 @@ def types_of_values(context: Any, held: Any) -> dict[str, str]:
 # ----------------------------------------------------------------------------- indexes
 
 
-def _has_rule(entity: str, constraints: bool, context: Any, label: str, keys: Any) -> bool:
+def _has_index_or_constraint(
+    entity: str, constraints: bool, context: Any, label: str, keys: Any
+) -> bool:
     infos = context.root.constraints() if constraints else context.root.indexes()
     return any(
         (info.entity, info.label) == (entity, label) and list(info.properties) == list(keys)
@@ -311,4 +331,4 @@ for _what, _entity, _argument in (
             "LIST<STRING>) :: BOOLEAN",
             f"Whether there is {_article} {_thing} on exactly these properties.",
             context=True,
-        )(partial(_has_rule, _entity, _constraints))
+        )(partial(_has_index_or_constraint, _entity, _constraints))

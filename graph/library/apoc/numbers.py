@@ -1,4 +1,9 @@
-"""``apoc.number``, ``apoc.math`` and ``apoc.bitwise``."""
+"""``apoc.number``, ``apoc.math`` and ``apoc.bitwise``.
+
+These are independent functions that format and parse numbers as Java does, compute with decimal
+numbers that are given as strings, and add hyperbolic and bitwise operations. Each decorator
+declares a Cypher function by its signature and description (``support/definition.py``).
+"""
 
 import math
 import re
@@ -27,35 +32,43 @@ _INT = range(-(1 << 63), 1 << 63)
 def write(number: Any, pattern: str | None, language: str | None) -> str | None:
     if type(number) not in (int, float):
         return None
-    before, _, after = (pattern or "#,##0.###").partition(".")
-    prefix, whole = re.fullmatch(r"([^#0,]*)(.*)", before, re.S).groups()  # type: ignore[union-attr]
-    decimals, suffix = re.fullmatch(r"([#0]*)(.*)", after, re.S).groups()  # type: ignore[union-attr]
-    if not after:
-        whole, suffix = re.fullmatch(r"([#0,]*)(.*)", whole, re.S).groups()  # type: ignore[union-attr]
-    if len(decimals) > _DIGITS_MAX or len(whole) > _DIGITS_MAX:
+    # Split the pattern: "$#,##0.00%" has the prefix "$", the integer pattern "#,##0", the fraction
+    # pattern "00" and the suffix "%". A 0 is a required digit, and a # an optional one.
+    before_point, _, after_point = (pattern or "#,##0.###").partition(".")
+    prefix, integer_pattern = re.fullmatch(r"([^#0,]*)(.*)", before_point, re.S).groups()  # type: ignore[union-attr]
+    fraction_pattern, suffix = re.fullmatch(r"([#0]*)(.*)", after_point, re.S).groups()  # type: ignore[union-attr]
+    if not after_point:
+        integer_pattern, suffix = re.fullmatch(r"([#0,]*)(.*)", integer_pattern, re.S).groups()  # type: ignore[union-attr]
+    if len(fraction_pattern) > _DIGITS_MAX or len(integer_pattern) > _DIGITS_MAX:
         raise ValueError("the pattern is too long.")
     value = Decimal(repr(number)) * (100 if "%" in suffix else 1)
     if not value.is_finite():
         return "NaN" if value.is_nan() else f"{'-' if value < 0 else ''}∞"
-    places = Context(prec=_DIGITS_MAX, rounding=ROUND_HALF_EVEN)
-    digits = f"{abs(value.quantize(Decimal(1).scaleb(-len(decimals)), context=places)):f}"
+    # Round to the pattern's decimals, and drop the zeros that it does not require.
+    rounding = Context(prec=_DIGITS_MAX, rounding=ROUND_HALF_EVEN)
+    digits = f"{abs(value.quantize(Decimal(1).scaleb(-len(fraction_pattern)), context=rounding)):f}"
     integral, _, fraction = digits.partition(".")
-    least = decimals.count("0")
-    fraction = fraction[:least] + fraction[least:].rstrip("0")
-    integral = integral.lstrip("0").rjust(whole.count("0"), "0")
-    if "," in whole:
-        size = len(whole) - whole.rindex(",") - 1
-        integral = re.sub(rf"(?<=\d)(?=(\d{{{size}}})+$)", ",", integral) if size else integral
+    required_decimals = fraction_pattern.count("0")
+    fraction = fraction[:required_decimals] + fraction[required_decimals:].rstrip("0")
+    integral = integral.lstrip("0").rjust(integer_pattern.count("0"), "0")
+    # The digits after the pattern's last comma give the size of a group.
+    if "," in integer_pattern:
+        group_size = len(integer_pattern) - integer_pattern.rindex(",") - 1
+        integral = (
+            re.sub(rf"(?<=\d)(?=(\d{{{group_size}}})+$)", ",", integral) if group_size else integral
+        )
     comma, point = _SEPARATORS.get((language or "").lower()[:2], (",", "."))
     shown = integral.replace(",", comma) + (point + fraction if fraction else "")
     sign = "-" if value < 0 and re.search("[1-9]", digits) else ""
     return f"{sign}{prefix}{shown or '0'}{suffix}"
 
 
+# The thousands separator and the decimal point of the languages that differ from English.
 _SEPARATORS = dict.fromkeys(("de", "it", "es", "nl", "pt"), (".", ",")) | {"fr": ("\u202f", ",")}
 
 
 def _parsed(text: str, language: str | None) -> Decimal | None:
+    """Parse the number that a text begins with, or return None if there is none."""
     comma, point = _SEPARATORS.get((language or "").lower()[:2], (",", "."))
     found = _NUMBER.match(text.replace(comma, "").replace(point, "."))
     digits = found[0].replace(",", "").strip() if found else ""
@@ -302,6 +315,7 @@ def bitwise(a: int, operator: str | None, b: int | None) -> int | None:
         return ~a
     if operator is None or b is None:
         return None
+    # As in Java, only six bits of a shift count, and the result wraps around at 64 bits.
     shift = b & 63
     mask = (1 << 64) - 1
     results: dict[str, Callable[[], int]] = {

@@ -1,4 +1,10 @@
-"""``apoc.path`` and ``apoc.neighbors``: path expansion, neighbourhoods, and functions of paths."""
+"""``apoc.path`` and ``apoc.neighbors``: path expansion, neighbourhoods, and functions of paths.
+
+An *expansion* follows relationships from start nodes, as far as a configuration of filters allows.
+This module declares the procedures and converts their results. ``support/expansion.py`` parses the
+configuration, and ``support/spanning.py`` chooses and runs the search. A *ring* holds the nodes at
+one distance from the start.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
@@ -24,18 +30,19 @@ def _expansion(call: Call, config: dict[str, object]) -> Expansion:
     if not {*map(type, config.values())} <= {str, int, bool, type(None)}:
         return Expansion.of(call.root, config)
     key = repr(config)
-    kept: tuple[str, Expansion] | None = call.memo.get("expansion")
-    if kept is None or kept[0] != key:
-        kept = call.memo["expansion"] = key, Expansion.of(call.root, config)
-    return kept[1]
+    cached: tuple[str, Expansion] | None = call.memo.get("expansion")
+    if cached is None or cached[0] != key:
+        cached = call.memo["expansion"] = key, Expansion.of(call.root, config)
+    return cached[1]
 
 
 def _paths(call: Call, start: Any, config: Config, **fixed: Any) -> Iterator[PathRef]:
+    """Yield the paths of an expansion. ``fixed`` overrides settings of ``config``."""
     wanted = _expansion(call, {**(config or {}), **fixed})
     yield from expanded_paths(call, list(nodes_of(call.root, start)), wanted)
 
 
-def _nodes(
+def _reached_nodes(
     call: Call, start: Any, config: Config, *, with_lengths: bool = False
 ) -> Iterator[tuple[IntArray, IntArray]]:
     """Yield batches of the distinct nodes reached, with their distances if ``with_lengths``."""
@@ -77,7 +84,7 @@ def expand_config(call: Call, start: Any, config: Config) -> Iterator[Any]:
     yield from _or_null(_paths(call, start, config), config)
 
 
-def _least(config: Config) -> None:
+def _check_min_level(config: Config) -> None:
     if (config or {}).get("minLevel", -1) not in (-1, 0, 1):
         raise ValueError("minLevel can only be 0 or 1 in subgraph procedures")
 
@@ -88,9 +95,9 @@ def _least(config: Config) -> None:
     gives_chunks=True,
 )
 def subgraph_nodes(call: Call, start: Any, config: Config) -> Iterator[Any]:
-    _least(config)
+    _check_min_level(config)
     needs_null = (config or {}).get("optional")
-    for nodes, _ in _nodes(call, start, config):
+    for nodes, _ in _reached_nodes(call, start, config):
         needs_null = False
         yield Chunk({"node": Vector(Kind.NODE, nodes)}, len(nodes))
     if needs_null:
@@ -103,8 +110,10 @@ def subgraph_nodes(call: Call, start: Any, config: Config) -> Iterator[Any]:
     "All nodes that can be reached from nodes, and the relationships between them.",
 )
 def subgraph_all(call: Call, start: Any, config: Config) -> Iterator[Any]:
-    _least(config)
-    nodes = [node for ids, _ in _nodes(call, start, config) for node in _references(call, ids)]
+    _check_min_level(config)
+    nodes = [
+        node for ids, _ in _reached_nodes(call, start, config) for node in _references(call, ids)
+    ]
     yield nodes, [RelationshipRef(id) for id in between(call.root, nodes)]
 
 
@@ -122,13 +131,13 @@ def between(root: GraphReads, nodes: Sequence[Any]) -> list[int]:
     "One path to each node that can be reached from nodes.",
 )
 def spanning_tree(call: Call, start: Any, config: Config) -> Iterator[Any]:
-    _least(config)
+    _check_min_level(config)
     yield from _or_null(_paths(call, start, config, uniqueness="NODE_GLOBAL"), config)
 
 
 # ----------------------------------------------------------------------------- neighbours
 
-_AROUND = '(node :: NODE, relTypes = "" :: STRING, distance = 1 :: INTEGER)'
+_NEIGHBOR_ARGUMENTS = '(node :: NODE, relTypes = "" :: STRING, distance = 1 :: INTEGER)'
 _RING_BYTES = 64
 
 
@@ -139,7 +148,7 @@ def _rings(call: Call, node: Any, types: str | None, distance: int) -> list[list
     call.budget.charge(distance * _RING_BYTES)
     config = {"relationshipFilter": types, "minLevel": 1, "maxLevel": distance}
     rings: list[list[int]] = [[] for _ in range(distance)]
-    for nodes, depths in _nodes(call, node, config, with_lengths=True):
+    for nodes, depths in _reached_nodes(call, node, config, with_lengths=True):
         call.budget.charge(_REFERENCE_BYTES * len(nodes))
         for near, depth in zip(nodes.tolist(), depths.tolist(), strict=True):
             rings[depth - 1].append(near)
@@ -147,7 +156,7 @@ def _rings(call: Call, node: Any, types: str | None, distance: int) -> list[list
 
 
 @PATHS.procedure(
-    f"apoc.neighbors.tohop{_AROUND} :: (node :: NODE)",
+    f"apoc.neighbors.tohop{_NEIGHBOR_ARGUMENTS} :: (node :: NODE)",
     "The nodes within the given number of hops, by types such as 'KNOWS>|<LIKES'.",
 )
 def to_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[Any]:
@@ -155,7 +164,7 @@ def to_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[
 
 
 @PATHS.procedure(
-    f"apoc.neighbors.tohop.count{_AROUND} :: (value :: INTEGER)",
+    f"apoc.neighbors.tohop.count{_NEIGHBOR_ARGUMENTS} :: (value :: INTEGER)",
     "Counts the nodes within the given number of hops.",
 )
 def count_to_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[Any]:
@@ -164,7 +173,7 @@ def count_to_hop(call: Call, node: Any, types: str | None, distance: int) -> Ite
 
 
 @PATHS.procedure(
-    f"apoc.neighbors.byhop{_AROUND} :: (nodes :: LIST<NODE>)",
+    f"apoc.neighbors.byhop{_NEIGHBOR_ARGUMENTS} :: (nodes :: LIST<NODE>)",
     "The nodes 1, 2, ... relationships away, a list for each distance.",
 )
 def by_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[Any]:
@@ -172,7 +181,7 @@ def by_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[
 
 
 @PATHS.procedure(
-    f"apoc.neighbors.byhop.count{_AROUND} :: (value :: LIST<INTEGER>)",
+    f"apoc.neighbors.byhop.count{_NEIGHBOR_ARGUMENTS} :: (value :: LIST<INTEGER>)",
     "How many nodes are 1, 2, ... relationships away.",
 )
 def count_by_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[Any]:
@@ -181,7 +190,7 @@ def count_by_hop(call: Call, node: Any, types: str | None, distance: int) -> Ite
 
 
 @PATHS.procedure(
-    f"apoc.neighbors.athop{_AROUND} :: (node :: NODE)",
+    f"apoc.neighbors.athop{_NEIGHBOR_ARGUMENTS} :: (node :: NODE)",
     "The nodes at exactly the given number of hops.",
 )
 def at_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[Any]:
@@ -190,7 +199,7 @@ def at_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[
 
 
 @PATHS.procedure(
-    f"apoc.neighbors.athop.count{_AROUND} :: (value :: INTEGER)",
+    f"apoc.neighbors.athop.count{_NEIGHBOR_ARGUMENTS} :: (value :: INTEGER)",
     "Counts the nodes at exactly the given number of hops.",
 )
 def count_at_hop(call: Call, node: Any, types: str | None, distance: int) -> Iterator[Any]:

@@ -16,6 +16,10 @@ holds the batch's rows in a list (``_in_lists``).
 
 A summary procedure computes the call's result columns from that list. Batches run one after
 another, even if ``parallel`` is requested, and each is committed as a log entry.
+
+Names that begin with ``@`` are generated variables and hidden procedures. The file follows the
+three stages: ``with_call_pieces`` when the statement is prepared, ``unfold`` and its ``_REWRITERS``
+when it runs, and the summary procedures under "results" at its end.
 """
 
 from collections import Counter
@@ -75,10 +79,10 @@ _ARGUMENTS = "@arguments"
 _OUTCOME = "@outcome"
 _UPDATES: Final = "@updates"
 # The parameters that APOC gives to each batch, and the variables that stand for them.
-_OF_BATCH: Final = {"_count": "@count", "_batch": "@batch"}
+_BATCH_VARIABLES: Final = {"_count": "@count", "_batch": "@batch"}
 _BATCH: Final = Parameter("_batch")
 _BATCH_MODES: Final = ("BATCH", "SINGLE", "BATCH_SINGLE")
-_SIZE = 10_000
+_DEFAULT_BATCH_SIZE = 10_000
 _ROUNDS_MAX = LIST_ELEMENTS_MAX
 
 
@@ -182,7 +186,7 @@ def unfold(call: Sequence[Any], reader: StatementReader) -> Unfolded:
     """
     name, *arguments = call
     try:
-        clauses, parameters, until_zero = _MAKERS[name](reader, *arguments)
+        clauses, parameters, until_zero = _REWRITERS[name](reader, *arguments)
     except CypherError as error:
         raise failure(f"Failed to invoke procedure `{name}`: {error}") from error
     part = SingleQuery((*clauses, Return(_projection(Variable("@found"), "found"))))
@@ -202,7 +206,7 @@ def _clauses(text: str) -> tuple[Clause, ...]:
     return _query(f"{text} RETURN 1 AS x").parts[0].clauses[:-1]
 
 
-def _map(value: Any, name: str) -> Mapping[str, Any]:
+def _checked_map(value: Any, name: str) -> Mapping[str, Any]:
     if value is not None and not isinstance(value, dict):
         raise failure(f"`{name}` must be a Map.")
     return value or {}
@@ -217,43 +221,54 @@ def _query(text: Any, memgraph: bool = False) -> Query:
     return statement
 
 
-_Made = tuple[tuple[Clause, ...], Mapping[str, Any], str | None]
+# The result of a rewriter: the clauses, their parameters, and ``Unfolded.until_zero``.
+_Rewritten = tuple[tuple[Clause, ...], Mapping[str, Any], str | None]
 
 
-def _iterate(reader: StatementReader, outer: Any, action: Any, config: Any = None) -> _Made:
-    given = _map(config, "config")
-    size = given.get("batchSize", given.get("batch_size", _SIZE))  # Memgraph says batch_size
+def _rewrite_iterate(
+    reader: StatementReader, outer: Any, action: Any, config: Any = None
+) -> _Rewritten:
+    """Build the clauses that run the statement ``action`` for the rows of ``outer``, in batches.
+
+    They end with the list ``@found``, which has [was committed, error message, rows] for each
+    batch.
+    """
+    settings = _checked_map(config, "config")
+    size = settings.get(
+        "batchSize", settings.get("batch_size", _DEFAULT_BATCH_SIZE)
+    )  # Memgraph says batch_size
     if type(size) is not int or size < 1:
         raise failure("batchSize parameter must be > 0")
     source = reader.query(outer)
-    names = reader.columns_of(source)
-    default_mode = "SINGLE" if given.get("iterateList") is False else "BATCH"
-    mode = str(given.get("batchMode", default_mode)).upper()
+    column_names = reader.columns_of(source)
+    default_mode = "SINGLE" if settings.get("iterateList") is False else "BATCH"
+    mode = str(settings.get("batchMode", default_mode)).upper()
     if mode not in _BATCH_MODES:
         raise failure(f"batchMode must be one of {', '.join(_BATCH_MODES)}.")
     body = _without_rows(reader.query(action))
     nodes = list(all_nodes(body))
+    # An action with ``UNWIND $_batch`` loops over the rows itself, so it runs once per batch.
     if mode == "BATCH" and any(isinstance(n, Unwind) and n.source == _BATCH for n in nodes):
         mode = "BATCH_SINGLE"
-    used = {node.name for node in nodes if isinstance(node, Parameter)}
+    used_parameters = {node.name for node in nodes if isinstance(node, Parameter)}
     body = _with_variables(
-        body, {name: name for name in names if mode != "BATCH_SINGLE"} | _OF_BATCH
+        body, {name: name for name in column_names if mode != "BATCH_SINGLE"} | _BATCH_VARIABLES
     )
     batched: tuple[Clause, ...]
-    if mode == "BATCH_SINGLE" or used & _OF_BATCH.keys():
-        batched = _in_lists(body, names, size, mode)
-        rows = "sum(size(`@rows`))"
+    if mode == "BATCH_SINGLE" or used_parameters & _BATCH_VARIABLES.keys():
+        batched = _in_lists(body, column_names, size, mode)
+        row_count = "sum(size(`@rows`))"
     else:
         batches = InTransactions(Literal(size), None, "continue", "@s")
-        batched = (CallSubquery(body, tuple(map(Variable, names)), transactions=batches),)
-        rows = "count(*)"
+        batched = (CallSubquery(body, tuple(map(Variable, column_names)), transactions=batches),)
+        row_count = "count(*)"
     gathered = _clauses(
         "WITH `@s`.transactionId AS `@id`, `@s`.committed AS `@ok`,"
-        f" `@s`.errorMessage AS `@message`, {rows} AS `@size`"
+        f" `@s`.errorMessage AS `@message`, {row_count} AS `@size`"
         " WITH collect([`@ok`, `@message`, `@size`]) AS `@found`"
     )
     clauses = (CallSubquery(_aliased(source), ()), *batched, *gathered)
-    return clauses, _map(given.get("params"), "params"), None
+    return clauses, _checked_map(settings.get("params"), "params"), None
 
 
 def _in_lists(body: Query, names: Sequence[str], size: int, mode: str) -> tuple[Clause, ...]:
@@ -275,7 +290,7 @@ def _in_lists(body: Query, names: Sequence[str], size: int, mode: str) -> tuple[
         f" WITH `@first` + {'`@at`' if mode == 'SINGLE' else '0'} AS `@count`,"
         f" `@rows` AS `@batch`{columns}"
     )
-    imports = tuple(map(Variable, (*_OF_BATCH.values(), *(() if is_once else names))))
+    imports = tuple(map(Variable, (*_BATCH_VARIABLES.values(), *(() if is_once else names))))
     batch = Query(
         (SingleQuery((*each_row, CallSubquery(body, imports))),),
         (),
@@ -288,18 +303,23 @@ def _in_lists(body: Query, names: Sequence[str], size: int, mode: str) -> tuple[
     )
 
 
-def _delete(reader: StatementReader, config: Any) -> _Made:
-    given = [_map(config, "config").get(key) or [] for key in ("labels", "edge_types")]
+def _rewrite_delete(reader: StatementReader, config: Any) -> _Rewritten:
+    """Rewrite Memgraph's ``periodic.delete`` as an iteration that deletes what it matches."""
+    given = [_checked_map(config, "config").get(key) or [] for key in ("labels", "edge_types")]
     labels, types = (
         "|".join(map(quoted_name, [names] if isinstance(names, str) else names)) for names in given
     )
-    found = [f"MATCH ()-[x:{types}]->() RETURN x"] if types else []
+    matches = [f"MATCH ()-[x:{types}]->() RETURN x"] if types else []
     if labels or not types:
-        found.append(f"MATCH (x{':' if labels else ''}{labels}) RETURN x")
-    return _iterate(reader, " UNION ALL ".join(found), "DETACH DELETE x", config)
+        matches.append(f"MATCH (x{':' if labels else ''}{labels}) RETURN x")
+    return _rewrite_iterate(reader, " UNION ALL ".join(matches), "DETACH DELETE x", config)
 
 
-def _commit(reader: StatementReader, text: Any, parameters: Any = None) -> _Made:
+def _rewrite_commit(reader: StatementReader, text: Any, parameters: Any = None) -> _Rewritten:
+    """Build the clauses that run a statement again and again, each time in a new transaction.
+
+    They end with the list ``@found``, which has the number that each run returned.
+    """
     if "limit" not in str(text).lower():
         raise failure("the statement sent to apoc.periodic.commit must contain a `limit`")
     body = reader.query(text)
@@ -308,17 +328,18 @@ def _commit(reader: StatementReader, text: Any, parameters: Any = None) -> _Made
         raise failure("the statement sent to apoc.periodic.commit must return a number")
     batches = InTransactions(Literal(1), None, "fail")
     rounds = _clauses(f"UNWIND range(1, {_ROUNDS_MAX}) AS `@round`")
+    # The first WITH only makes the text complete, and is dropped.
     gathered = _clauses(f"WITH 0 AS `{_UPDATES}` WITH collect(`{_UPDATES}`) AS `@found`")[1:]
     named = _aliased(body, (_UPDATES,))
     clauses = (*rounds, CallSubquery(named, (), transactions=batches), *gathered)
-    return clauses, _map(parameters, "params"), _UPDATES
+    return clauses, _checked_map(parameters, "params"), _UPDATES
 
 
-_MAKERS: Final[Mapping[str, Callable[..., _Made]]] = {
-    ITERATE: _iterate,
-    ITERATE_OF_MEMGRAPH: _iterate,
-    COMMIT: _commit,
-    DELETE: _delete,
+_REWRITERS: Final[Mapping[str, Callable[..., _Rewritten]]] = {
+    ITERATE: _rewrite_iterate,
+    ITERATE_OF_MEMGRAPH: _rewrite_iterate,
+    COMMIT: _rewrite_commit,
+    DELETE: _rewrite_delete,
 }
 
 
@@ -392,13 +413,14 @@ _Summary = Callable[[Call, Any], Iterator[Any]]
 
 
 def _outermost_only(call: Call, *arguments: Any) -> Iterator[Any]:
+    """Refuse a periodic call that ``with_call_pieces`` did not replace, because it is nested."""
     raise failure(
         "Periodic procedures commit as they go, so they cannot be called in a subquery, in a UNION,"
         " or in a statement that is a string. Call them in the outermost query."
     )
 
 
-def _periodic(signature: str, text: str) -> Callable[[_Summary], _Summary]:
+def _declare_periodic(signature: str, text: str) -> Callable[[_Summary], _Summary]:
     """Declare a periodic procedure. The decorated function computes its columns."""
     PERIODIC.procedure(signature, text, writes=True)(_outermost_only)
     name = signature.partition("(")[0]
@@ -406,7 +428,7 @@ def _periodic(signature: str, text: str) -> Callable[[_Summary], _Summary]:
     return SUMMARIES.procedure(f"@{name}(outcome :: LIST<ANY>) :: {columns}", "")
 
 
-@_periodic(
+@_declare_periodic(
     f"{ITERATE}(cypherIterate :: STRING, cypherAction :: STRING, config :: MAP) :: "
     "(batches :: INTEGER, total :: INTEGER, timeTaken :: INTEGER, committedOperations :: INTEGER, "
     "failedOperations :: INTEGER, failedBatches :: INTEGER, retries :: INTEGER, "
@@ -416,31 +438,31 @@ def _periodic(signature: str, text: str) -> Callable[[_Summary], _Summary]:
     "{batchSize: 10000, params: {}}.",
 )
 def iterated(call: Call, outcome: Any) -> Iterator[Any]:
-    found, statistics = outcome
-    total = sum(rows for _, _, rows in found)
-    failed = [(message, rows) for ok, message, rows in found if not ok]
-    lost = sum(rows for _, rows in failed)
+    batch_outcomes, statistics = outcome
+    total = sum(rows for _, _, rows in batch_outcomes)
+    failed = [(message, rows) for ok, message, rows in batch_outcomes if not ok]
+    failed_rows = sum(rows for _, rows in failed)
     errors = dict(Counter(message for message, _ in failed))
-    batches = max(len(found), 1)
+    batches = max(len(batch_outcomes), 1)
     batch = _tally(batches, len(failed), errors)
     yield (
         batches,
         total,
         0,
-        total - lost,
-        lost,
+        total - failed_rows,
+        failed_rows,
         len(failed),
         0,
         errors,
         batch,
-        _tally(total, lost, errors),
+        _tally(total, failed_rows, errors),
         False,
         {},
         statistics,
     )
 
 
-@_periodic(
+@_declare_periodic(
     f"{COMMIT}(statement :: STRING, params = {{}} :: MAP) :: "
     "(updates :: INTEGER, executions :: INTEGER, runtime :: INTEGER, batches :: INTEGER, "
     "failedBatches :: INTEGER, batchErrors :: MAP, failedCommits :: INTEGER, "
@@ -448,24 +470,24 @@ def iterated(call: Call, outcome: Any) -> Iterator[Any]:
     "Runs a statement, which has a LIMIT, and commits it until it returns 0.",
 )
 def committed(call: Call, outcome: Any) -> Iterator[Any]:
-    found, _ = outcome
-    executions = sum(1 for each in found if each)
-    yield sum(found), executions, 0, len(found), 0, {}, 0, {}, False
+    update_counts, _ = outcome
+    executions = sum(1 for each in update_counts if each)
+    yield sum(update_counts), executions, 0, len(update_counts), 0, {}, 0, {}, False
 
 
-@_periodic(
+@_declare_periodic(
     f"{ITERATE_OF_MEMGRAPH}(input_query :: STRING, running_query :: STRING, config :: MAP) :: "
     f"{_ITERATED_OF_MEMGRAPH}",
     "Runs the second statement for each row of the first and commits after each batch of rows: "
     "{batch_size: 10000}.",
 )
 def iterated_of_memgraph(call: Call, outcome: Any) -> Iterator[Any]:
-    found, _ = outcome
-    committed = sum(1 for ok, _, _ in found if ok)
-    yield committed == len(found), committed
+    batch_outcomes, _ = outcome
+    committed = sum(1 for ok, _, _ in batch_outcomes if ok)
+    yield committed == len(batch_outcomes), committed
 
 
-@_periodic(
+@_declare_periodic(
     f"{DELETE}(config :: MAP) :: {_ITERATED_OF_MEMGRAPH[:-1]}, "
     "number_of_deleted_nodes :: INTEGER, number_of_deleted_relationships :: INTEGER)",
     "Deletes nodes with some labels, relationships of some types, or everything, and commits after "

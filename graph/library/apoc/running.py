@@ -1,4 +1,9 @@
-"""``apoc.cypher``, ``apoc.when``, ``apoc.case`` and ``apoc.do``: run Cypher given as a string."""
+"""``apoc.cypher``, ``apoc.when``, ``apoc.case`` and ``apoc.do``: run Cypher given as a string.
+
+These procedures choose a statement, and ``support/statements.py`` runs it within the caller's
+transaction. Most exist in a form that only reads and a form that may write, so the loops that
+declare them bind the first parameter, ``writes``.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
@@ -23,7 +28,11 @@ _VALUE = "(value :: MAP)"
 _ROW_BYTES = 200
 
 
-def _rows(call: Call, text: str | None, given: Parameters, writes: bool) -> Iterator[Any]:
+def _statement_rows(call: Call, text: str | None, given: Parameters, writes: bool) -> Iterator[Any]:
+    """Run a nested statement, and yield each row as a map.
+
+    A blank statement gives one empty map.
+    """
     if not (text or "").strip():
         yield ({},)
         return
@@ -41,7 +50,7 @@ def _rows(call: Call, text: str | None, given: Parameters, writes: bool) -> Iter
 def _run(writes: bool, call: Call, text: str | None, given: Parameters) -> Iterator[Any]:
     if text is None:
         raise ValueError("the statement is missing.")
-    return _rows(call, text, given, writes)
+    return _statement_rows(call, text, given, writes)
 
 
 for _name, _writes, _text in (
@@ -63,7 +72,7 @@ for _name, _writes, _text in (
 def run_timeboxed(call: Call, text: str, given: Parameters, milliseconds: int) -> Iterator[Any]:
     found: list[Any] = []
     with call.budget.timebox(milliseconds / 1000):
-        for row in _rows(call, text, given, False):
+        for row in _statement_rows(call, text, given, False):
             call.budget.charge(_ROW_BYTES)
             found.append(row)
     yield from found
@@ -72,7 +81,7 @@ def run_timeboxed(call: Call, text: str, given: Parameters, milliseconds: int) -
 def _when(
     writes: bool, call: Call, condition: bool | None, yes: str, no: str | None, given: Parameters
 ) -> Iterator[Any]:
-    return _rows(call, yes if condition else no, given, writes)
+    return _statement_rows(call, yes if condition else no, given, writes)
 
 
 def _case(
@@ -82,7 +91,7 @@ def _case(
         raise ValueError("Conditionals must be an even-sized collection of boolean, query entries")
     cases = batched(conditionals, 2, strict=True)
     chosen = next((text for condition, text in cases if condition), otherwise)
-    return _rows(call, chosen, given, writes)
+    return _statement_rows(call, chosen, given, writes)
 
 
 for _prefix, _writes, _kind in (("apoc.", False, "reads"), ("apoc.do.", True, "may write")):
@@ -112,7 +121,7 @@ def run_many(call: Call, text: str, given: Parameters, config: Any) -> Iterator[
     for statement in split_script([text]):
         before = asdict(counters)
         count = 0
-        for count, (row,) in enumerate(_rows(call, statement.text, given, True), 1):
+        for count, (row,) in enumerate(_statement_rows(call, statement.text, given, True), 1):
             yield count - 1, row
         if (config or {}).get("statistics", True):
             changed = {

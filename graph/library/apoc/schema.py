@@ -42,7 +42,7 @@ _PAGE = 4_096  # tuning only; tests vary it from 1 to 16
 )
 def indexes(call: Call, config: Any) -> Iterator[Any]:
     """Yield a row for each index on nodes. All are reported as complete."""
-    for info in _chosen(call, NODE, config, "labels"):
+    for info in _selected_indexes(call, NODE, config, "labels"):
         size = call.root.index_size(info)
         distinct = call.root.index_distinct(info)
         name, label, properties = _described(info)
@@ -66,12 +66,12 @@ def indexes(call: Call, config: Any) -> Iterator[Any]:
     "Indexes on relationships.",
 )
 def relationship_indexes(call: Call, config: Wanted) -> Iterator[Any]:
-    for info in _chosen(call, RELATIONSHIP, config, "relationships"):
+    for info in _selected_indexes(call, RELATIONSHIP, config, "relationships"):
         name, label, properties = _described(info)
         yield name, _type_of(info), properties, "ONLINE", label
 
 
-def _chosen(call: Call, entity: str, config: Wanted, option: str) -> Iterator[IndexInfo]:
+def _selected_indexes(call: Call, entity: str, config: Wanted, option: str) -> Iterator[IndexInfo]:
     """The indexes that an option such as ``labels`` selects, and ``excludeLabels`` does not."""
     included = set((config or {}).get(option) or ())
     excluded = set((config or {}).get(f"exclude{option.title()}") or ())
@@ -129,39 +129,54 @@ def distinct_values(call: Call, label: str, key: str) -> Iterator[Any]:
 )
 def assert_schema(call: Call, indexes: Wanted, constraints: Wanted, drop: bool) -> Iterator[Any]:
     root = call.changes.root
-    step = WriteSet()
+    drops = WriteSet()
     rows: list[tuple[Any, ...]] = []
     missing: list[SchemaCommand] = []
-    own = [info for info in root.indexes() if info.constraint is None]
-    for unique, given, existing in (
-        (False, _places(indexes), [info for info in own if info.kind not in (LABEL, LOOKUP)]),
-        (True, _places(constraints), [one for one in root.constraints() if not one.is_dependent]),
+    standalone_indexes = [info for info in root.indexes() if info.constraint is None]
+    # First the indexes, then the constraints. What exists already is removed from ``requested``, so
+    # that only the missing ones remain there.
+    for of_constraints, requested, existing in (
+        (
+            False,
+            _labels_and_keys(indexes),
+            [info for info in standalone_indexes if info.kind not in (LABEL, LOOKUP)],
+        ),
+        (
+            True,
+            _labels_and_keys(constraints),
+            [one for one in root.constraints() if not one.is_dependent],
+        ),
     ):
         for info in existing:
-            place = (info.label, info.properties)
-            wanted = info.entity == NODE and info.kind in (RANGE, UNIQUE, KEY) and place in given
-            if wanted:
-                del given[place]
-                call.budget.add_read_dependency(rule_target(*place))
+            label_and_keys = (info.label, info.properties)
+            is_requested = (
+                info.entity == NODE
+                and info.kind in (RANGE, UNIQUE, KEY)
+                and label_and_keys in requested
+            )
+            if is_requested:
+                del requested[label_and_keys]
+                call.budget.add_read_dependency(rule_target(*label_and_keys))
             elif drop:
-                (step.drop_constraint if unique else step.drop_index)(info.name)
-            action = "KEPT" if wanted or not drop else "DROPPED"
-            rows.append(_row(place, info.kind in (UNIQUE, KEY), action))
-        for label, keys in given:
-            rows.append(_row((label, keys), unique, "CREATED"))
-            kind = RANGE if not unique else UNIQUE if len(keys) == 1 else KEY
-            target = "constraint" if unique else "index"
+                (drops.drop_constraint if of_constraints else drops.drop_index)(info.name)
+            action = "KEPT" if is_requested or not drop else "DROPPED"
+            rows.append(_row(label_and_keys, info.kind in (UNIQUE, KEY), action))
+        for label, keys in requested:
+            rows.append(_row((label, keys), of_constraints, "CREATED"))
+            kind = RANGE if not of_constraints else UNIQUE if len(keys) == 1 else KEY
+            target = "constraint" if of_constraints else "index"
             missing.append(SchemaCommand("create", target, kind, None, label, keys))
     if drop:
         for target in ("index", "constraint"):
             call.budget.add_read_dependency(all_rules(target))
-    call.changes.apply(step)
+    # Drop before creating, because an existing index may conflict with a new constraint.
+    call.changes.apply(drops)
     for command in missing:
         call.changes.apply(schema_write_set(command, call.changes.root))
     yield from rows
 
 
-def _places(wanted: Wanted) -> dict[tuple[str, tuple[str, ...]], None]:
+def _labels_and_keys(wanted: Wanted) -> dict[tuple[str, tuple[str, ...]], None]:
     """Flatten a map such as ``{Person: ['name', ['city', 'street']]}`` to (label, keys) pairs."""
     return {
         (label, (keys,) if isinstance(keys, str) else tuple(keys)): None

@@ -16,26 +16,27 @@ _ARGUMENTS = "labelPropertyMap :: ANY, operator :: STRING, value :: STRING"
 _REDUCED = "(id :: INTEGER, labels :: LIST<STRING>, values :: MAP)"
 
 
-def _found(
-    call: Call, wanted: Any, operator: str, value: str | None
+def _matches(
+    call: Call, keys_by_label: Any, operator: str, value: str | None
 ) -> Iterator[tuple[NodeRef, str, str, Any]]:
     """Yield (node, label, property key, stored value) for each match of the search."""
-    given = json.loads(wanted) if isinstance(wanted, str) else wanted
+    given = json.loads(keys_by_label) if isinstance(keys_by_label, str) else keys_by_label
     if not isinstance(given, dict):
         raise ValueError(
             "the first argument must map labels to the properties to search, such as "
             "{Person: ['name', 'nick']}."
         )
-    name = " ".join(operator.upper().split())
-    name = "=" if name == "EXACT" else name
-    if name not in _OPERATORS:
+    cypher_operator = " ".join(operator.upper().split())
+    cypher_operator = "=" if cypher_operator == "EXACT" else cypher_operator
+    if cypher_operator not in _OPERATORS:
         raise ValueError(
             f"`{operator}` is not a valid operator: use exact, {', '.join(_OPERATORS)}."
         )
     for label, keys in given.items():
         for key in [keys] if isinstance(keys, str) else keys:
             text = (
-                f"MATCH (node:{quoted_name(label)}) WHERE node.{quoted_name(key)} {name} $value "
+                f"MATCH (node:{quoted_name(label)}) "
+                f"WHERE node.{quoted_name(key)} {cypher_operator} $value "
                 f"RETURN node, node.{quoted_name(key)} AS held"
             )
             for row in run_statement(call.execution, text, {"value": value}, writes=False):
@@ -55,7 +56,7 @@ def node(call: Call, wanted: Any, operator: str, value: str | None) -> Iterator[
     "As apoc.search.node, with a row for each property that has such a value.",
 )
 def node_all(call: Call, wanted: Any, operator: str, value: str | None) -> Iterator[Any]:
-    yield from ((found[0],) for found in _found(call, wanted, operator, value))
+    yield from ((found[0],) for found in _matches(call, wanted, operator, value))
 
 
 @SEARCHING.procedure(
@@ -63,13 +64,13 @@ def node_all(call: Call, wanted: Any, operator: str, value: str | None) -> Itera
     "As apoc.search.nodeAll, with the id of the node and what was found.",
 )
 def reduced_all(call: Call, wanted: Any, operator: str, value: str | None) -> Iterator[Any]:
-    for each, label, key, held in _found(call, wanted, operator, value):
+    for each, label, key, held in _matches(call, wanted, operator, value):
         yield each.id, [label], {key: held}
 
 
 def _reduced(call: Call, wanted: Any, operator: str, value: str | None) -> Iterator[Any]:
     rows: dict[NodeRef, tuple[int, dict[str, None], dict[str, Any]]] = {}
-    for each, label, key, held in _found(call, wanted, operator, value):
+    for each, label, key, held in _matches(call, wanted, operator, value):
         _, labels, values = rows.setdefault(each, (each.id, {}, {}))
         labels[label], values[key] = None, held
     yield from ((id, list(labels), values) for id, labels, values in rows.values())

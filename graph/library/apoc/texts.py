@@ -1,4 +1,10 @@
-"""``apoc.text``: functions of strings. Positions count from 0, in Unicode characters."""
+"""``apoc.text``: functions of strings. Positions count from 0, in Unicode characters.
+
+Each decorator declares a Cypher function by its signature and description
+(``support/definition.py``). A null first argument gives null, unless ``nulls=True``. ``kernel``
+names an optional faster form for whole columns (``cypher/functions/kernels.py``). ``@demands`` and
+``@prints`` estimate a call's memory before it runs. Oddities follow APOC's Java code.
+"""
 
 import base64
 import binascii
@@ -67,7 +73,7 @@ def _is_long(text: str) -> bool:
     return len(text) > LOCKED_CHARS_MAX
 
 
-def _found(pattern: regex.Pattern[str], text: str) -> list[str]:
+def _find_all(pattern: regex.Pattern[str], text: str) -> list[str]:
     found: list[str] = pattern.findall(text, concurrent=_is_long(text))
     return found
 
@@ -145,13 +151,13 @@ def _split(text: str, pattern: JavaPattern, limit: int, check: Callable[[], None
     """
     parts: list[str] = []
     at = 0
-    for place in pattern.find(text, check):
+    for separator in pattern.find(text, check):
         if limit > 0 and len(parts) == limit - 1:
             break
-        if place.end() == 0:
+        if separator.end() == 0:
             continue
-        parts.append(text[at : place.start()])
-        at = place.end()
+        parts.append(text[at : separator.start()])
+        at = separator.end()
     parts.append(text[at:])
     while limit == 0 and text and parts and not parts[-1]:
         parts.pop()
@@ -169,7 +175,7 @@ def regex_groups(context: Context, text: str | None, pattern: str | None) -> lis
     if text is None or pattern is None:
         return []
     found = _pattern(pattern).find(text, context.deadline_check)
-    return [[place[0], *place.groups()] for place in found]
+    return [[match[0], *match.groups()] for match in found]
 
 
 @TEXTS.function(
@@ -184,10 +190,10 @@ def regex_groups_by_name(context: Context, text: str | None, pattern: str | None
         return []
     return [
         {
-            "group": place[0],
-            "matches": {k: v for k, v in place.groupdict().items() if v is not None},
+            "group": match[0],
+            "matches": {k: v for k, v in match.groupdict().items() if v is not None},
         }
-        for place in _pattern(pattern).find(text, context.deadline_check)
+        for match in _pattern(pattern).find(text, context.deadline_check)
     ]
 
 
@@ -285,11 +291,11 @@ def random_text(context: Context, length: int, valid: str) -> str:
 # ----------------------------------------------------------------------------- case
 
 
-def _capital(text: str) -> str:
+def _upper_first(text: str) -> str:
     return text[:1].upper() + text[1:]
 
 
-def _small(text: str) -> str:
+def _lower_first(text: str) -> str:
     return text[:1].lower() + text[1:]
 
 
@@ -299,18 +305,18 @@ def _each_word(change: Callable[[str], str]) -> Callable[[str], str]:
 
 def camel_case(text: str) -> str:
     """Join the words of a string in camelCase."""
-    return _small("".join([_capital(word.lower()) for word in _found(_WORD, text)]))
+    return _lower_first("".join([_upper_first(word.lower()) for word in _find_all(_WORD, text)]))
 
 
 def _snake(text: str) -> str:
-    if _found(_CAPITALS, text) == [text]:
+    if _find_all(_CAPITALS, text) == [text]:
         text = text.lower().replace("_", " ")
-    parts = filter(None, map(str.strip, _found(_SNAKE_PART, text)))
+    parts = filter(None, map(str.strip, _find_all(_SNAKE_PART, text)))
     return "-".join(map(str.lower, parts)).replace("--", "-")
 
 
-def _constant(text: str) -> str:
-    parts = [_NOT_IN_CONSTANT.sub("", part.upper()) for part in _found(_CONSTANT_PART, text)]
+def _constant_case(text: str) -> str:
+    parts = [_NOT_IN_CONSTANT.sub("", part.upper()) for part in _find_all(_CONSTANT_PART, text)]
     return "_".join(filter(None, parts))
 
 
@@ -321,7 +327,7 @@ _UMLAUTS = str.maketrans(
 
 def _clean(text: str) -> str:
     plain = unicodedata.normalize("NFD", text.translate(_UMLAUTS))
-    return "".join(_found(_ALPHANUMERIC, plain)).lower()
+    return "".join(_find_all(_ALPHANUMERIC, plain)).lower()
 
 
 def _decoded(decode: Callable[[bytes], bytes]) -> Callable[[str], str]:
@@ -353,26 +359,26 @@ _CONVERSIONS: tuple[tuple[str, str, Callable[[str], str]], ...] = (
         lambda text: base64.urlsafe_b64encode(text.encode()).decode(),
     ),
     ("camelCase", "The words of a string as oneName.", camel_case),
-    ("capitalize", "The string with its first letter in upper case.", _capital),
+    ("capitalize", "The string with its first letter in upper case.", _upper_first),
     (
         "capitalizeAll",
         "The string with each word's first letter in upper case.",
-        _each_word(_capital),
+        _each_word(_upper_first),
     ),
     ("clean", "Letters and digits only, in lower case, without accents.", _clean),
-    ("decapitalize", "The string with its first letter in lower case.", _small),
+    ("decapitalize", "The string with its first letter in lower case.", _lower_first),
     (
         "decapitalizeAll",
         "The string with each word's first letter in lower case.",
-        _each_word(_small),
+        _each_word(_lower_first),
     ),
     ("snakeCase", "The words of a string as one-name.", _snake),
     ("swapCase", "The string with upper and lower case exchanged.", str.swapcase),
-    ("toUpperCase", "The words of a string as ONE_NAME.", _constant),
+    ("toUpperCase", "The words of a string as ONE_NAME.", _constant_case),
     (
         "upperCamelCase",
         "The words of a string as OneName.",
-        lambda text: _capital(camel_case(text)),
+        lambda text: _upper_first(camel_case(text)),
     ),
     ("urldecode", "Decodes a URL-encoded string.", unquote_plus),
     ("urlencode", "URL-encodes a string.", lambda text: quote_plus(text, safe="*-._")),
@@ -448,7 +454,7 @@ def _check_compared(first: str, second: str, steps_max: float = inf) -> None:
         )
 
 
-def _units(text: str) -> str:
+def _utf16_units(text: str) -> str:
     """Spell a text in UTF-16 code units, which are what APOC's distances count."""
     if text.isascii():
         return text
@@ -529,8 +535,9 @@ for _name, _result, _text, _compare in (
             return None
         limits = {_hamming: inf, _jaro_winkler: _JARO_STEPS_MAX}
         _check_compared(first, second, limits.get(compare, _STEPS_MAX))
-        return compare(_units(first), _units(second))
+        return compare(_utf16_units(first), _utf16_units(second))
 
+    # The kernel has the name of the Python function, such as "levenshtein".
     _signature = f"apoc.text.{_name}(text1 :: STRING, text2 :: STRING) :: {_result}"
     TEXTS.function(_signature, _text, kernel=_compare.__name__.removeprefix("_"))(_both)
 
@@ -544,7 +551,7 @@ def compare_cleaned(first: str | None, second: str | None) -> bool:
     return first is not None and second is not None and _clean(first) == _clean(second)
 
 
-def _pairs(text: str) -> Counter[str]:
+def _bigrams(text: str) -> Counter[str]:
     """Count the bigrams of letters within each word of a text."""
     return Counter(chain.from_iterable(map(add, word, word[1:]) for word in text.lower().split()))
 
@@ -559,13 +566,13 @@ def sorensen_dice(first: str, second: str | None, language: str | None) -> float
     if second is None or language is None:
         return None
     _check_compared(first, second)
-    a = _pairs(first)
-    b = _pairs(second)
+    a = _bigrams(first)
+    b = _bigrams(second)
     both = a.total() + b.total()
     return 2 * (a & b).total() / both if both else 0.0
 
 
-_CODES = dict(zip("BFPVCGJKQSXZDTLMNR", "111122222222334556", strict=True))
+_SOUNDEX_CODES = dict(zip("BFPVCGJKQSXZDTLMNR", "111122222222334556", strict=True))
 
 
 def _soundex(word: str) -> str:
@@ -573,9 +580,9 @@ def _soundex(word: str) -> str:
     if not letters:
         return ""
     found = letters[0]
-    last = _CODES.get(letters[0])
+    last = _SOUNDEX_CODES.get(letters[0])
     for letter in letters[1:]:
-        code = _CODES.get(letter)
+        code = _SOUNDEX_CODES.get(letter)
         if code and code != last:
             found += code
         if letter not in "HW":
@@ -625,10 +632,11 @@ def phonetic_delta(call: Any, first: str | None, second: str | None) -> Iterator
 )
 @prints
 def to_cypher(context: Context, value: Any, config: dict[str, Any] | None) -> str | None:
-    return _cypher(context, value, config or {})
+    return _cypher_text(context, value, config or {})
 
 
-def _cypher(context: Context, value: Any, config: dict[str, Any]) -> str | None:
+def _cypher_text(context: Context, value: Any, config: dict[str, Any]) -> str | None:
+    """Write a value as Cypher, or return None if ``keepValues`` or ``skipValues`` excludes it."""
     keep = config.get("keepValues")
     skip = config.get("skipValues")
     if (keep is not None and value not in keep and not isinstance(value, _NESTED)) or (
@@ -638,37 +646,39 @@ def _cypher(context: Context, value: Any, config: dict[str, Any]) -> str | None:
     if isinstance(value, str):
         return f"'{value}'"
     if isinstance(value, (list, tuple)):
-        items = (_cypher(context, item, config) for item in value)
+        items = (_cypher_text(context, item, config) for item in value)
         return f"[{','.join(item for item in items if item is not None)}]"
     if type(value) is NodeRef:
         name = cypher_name(str(config["node"])) if config.get("node") else ""
         labels = "".join(f":{cypher_name(label)}" for label in context.root.labels_of(value.id))
-        return f"({name}{labels} {_map(context, properties_from(context, value), config)})"
+        return f"({name}{labels} {_cypher_map(context, properties_from(context, value), config)})"
     if type(value) is RelationshipRef:
         (kind,) = type_names(ids_of([value]), context)
         source, target = map(NodeRef, ends_of(context.root, value))
         ends = []
         for key, node in (("start", source), ("end", target)):
             given = config.get(key)
-            ends.append(f"({cypher_name(str(given))})" if given else _cypher(context, node, config))
+            ends.append(
+                f"({cypher_name(str(given))})" if given else _cypher_text(context, node, config)
+            )
         name = cypher_name(str(config["relationship"])) if config.get("relationship") else ""
-        inner = _map(context, properties_from(context, value), config)
+        inner = _cypher_map(context, properties_from(context, value), config)
         return f"{ends[0]}-[{name}:{cypher_name(kind or '')} {inner}]->{ends[1]}"
     if isinstance(value, dict):
-        return _map(context, value, config)
+        return _cypher_map(context, value, config)
     return text_of(value)
 
 
 _NESTED = (list, tuple, dict, NodeRef, RelationshipRef)
 
 
-def _map(context: Context, held: dict[str, Any], config: dict[str, Any]) -> str:
+def _cypher_map(context: Context, held: dict[str, Any], config: dict[str, Any]) -> str:
     keep = config.get("keepKeys")
     skip = config.get("skipKeys") or ()
     parts = []
     for key in sorted(held):
         if (keep is None or key in keep) and key not in skip:
-            text = _cypher(context, held[key], config)
+            text = _cypher_text(context, held[key], config)
             if text is not None:
                 parts.append(f"{cypher_name(key)}:{text}")
     return f"{{{','.join(parts)}}}"

@@ -1,8 +1,14 @@
 """Translates ALTER CURRENT GRAPH TYPE into constraints to drop and to create.
 
-An element type is stored only as the *dependent* constraints on its label or type. A command writes
-only the difference to the present constraints, so repeating a SET reads no data and rebuilds no
-index. The storage checks that the constraints fit together (``schema_changes.py``).
+A *graph type* is a schema that consists of *element types*, one for a label or a relationship type.
+An element type is stored only as constraints, which are called *dependent* on it. For example,
+``(:Person => :Resident {name :: STRING NOT NULL})`` becomes three constraints on ``Person``: the
+label ``Resident`` is implied, ``name`` exists, and ``name`` is a string. A *closed* schema also
+refuses all labels, types and properties that it does not declare.
+
+The entry point is ``graph_type_write_set``. A command writes only the difference to the present
+constraints, so repeating a SET reads no data and rebuilds no index. The storage checks that the
+constraints fit together (``schema_changes.py``).
 """
 
 import hashlib
@@ -69,7 +75,7 @@ def graph_type_write_set(
         _check_references(body, Schema() if action == "set" else schema)
         wanted = [rule.spec for element in body.elements for rule in _constraints_of(element)]
         wanted += map(constraint_of, body.constraints)
-        _write_difference(_replaced(action, body, schema), wanted, schema, write_set)
+        _write_difference(_replaced_constraints(action, body, schema), wanted, schema, write_set)
         if read_dependencies is not None:  # the write set leaves out what is there already
             if action == "set":
                 read_dependencies.add(all_rules("constraint"))
@@ -91,6 +97,7 @@ def dependent_constraint(
 
 
 def _constraints_of(element: ElementType) -> list[ConstraintInfo]:
+    """Translate an element type to its constraints."""
     entity = element.entity
     label = element.label
     if element.is_bare:
@@ -99,13 +106,18 @@ def _constraints_of(element: ElementType) -> list[ConstraintInfo]:
             "declare only its name, for a closed schema, write {} after =>.",
             code=_SYNTAX_ERROR,
         )
-    labels = [(IMPLIED, name) for name in element.implied]
-    labels += [end for end in ((SOURCE, element.source), (TARGET, element.target)) if end[1]]
-    found = [dependent_constraint(kind, entity, label, (), name) for kind, name in labels]
+    required_labels = [(IMPLIED, name) for name in element.implied]
+    required_labels += [
+        end for end in ((SOURCE, element.source), (TARGET, element.target)) if end[1]
+    ]
+    constraints = [
+        dependent_constraint(kind, entity, label, (), name) for kind, name in required_labels
+    ]
     for key, wanted in element.properties or ():
         for kind, types in _property_rules(key, wanted):
-            found.append(dependent_constraint(kind, entity, label, (key,), types))
-    return found or [dependent_constraint(DECLARED, entity, label)]
+            constraints.append(dependent_constraint(kind, entity, label, (key,), types))
+    # An element type without any rule is stored as the mere declaration of its name.
+    return constraints or [dependent_constraint(DECLARED, entity, label)]
 
 
 def _property_rules(key: str, wanted: ValueType) -> Iterator[tuple[str, str]]:
@@ -126,7 +138,7 @@ def _property_rules(key: str, wanted: ValueType) -> Iterator[tuple[str, str]]:
         )
 
 
-def _existing(schema: Schema, entity: str, label: str) -> list[ConstraintInfo]:
+def _stored_constraints(schema: Schema, entity: str, label: str) -> list[ConstraintInfo]:
     """Return the constraints of an element type. Raises ``SchemaError`` if it does not exist."""
     if found := schema.element_type(entity, label):
         return found
@@ -140,18 +152,23 @@ def _existing(schema: Schema, entity: str, label: str) -> list[ConstraintInfo]:
 
 
 def _check_references(body: GraphTypeBody, kept: Schema) -> None:
+    """Raise ``SchemaError`` if a command refers to an element type that will not exist."""
     defined = {(element.entity, element.label) for element in body.elements}
     for subject in body.referenced:
         if subject not in defined:
-            _existing(kept, *subject)
+            _stored_constraints(kept, *subject)
 
 
-def _replaced(action: str, body: GraphTypeBody, schema: Schema) -> list[ConstraintInfo]:
+def _replaced_constraints(action: str, body: GraphTypeBody, schema: Schema) -> list[ConstraintInfo]:
     """Return the existing constraints that a SET, ALTER or ADD command replaces."""
     if action == "set":
         return [rule for rule in schema.constraints.values() if rule != CLOSED_SCHEMA]
     if action == "alter":
-        return [rule for one in body.elements for rule in _existing(schema, one.entity, one.label)]
+        return [
+            rule
+            for one in body.elements
+            for rule in _stored_constraints(schema, one.entity, one.label)
+        ]
     for element in body.elements:
         if schema.element_type(element.entity, element.label):
             raise SchemaError(
@@ -165,28 +182,33 @@ def _replaced(action: str, body: GraphTypeBody, schema: Schema) -> list[Constrai
 def _write_difference(
     replaced: list[ConstraintInfo], wanted: list[ConstraintSpec], schema: Schema, out: WriteSet
 ) -> None:
+    """Add to ``out`` the drops and creations that turn ``replaced`` into ``wanted``.
+
+    A constraint with a wanted definition stays, unless it must get another name or give up its own.
+    """
     obsolete = {replace(rule.spec, name=None): rule.name for rule in replaced}
-    names = {spec.name for spec in wanted if spec.name}
-    new = []
+    taken_names = {spec.name for spec in wanted if spec.name}
+    missing = []
     for spec in wanted:
         name = obsolete.get(unnamed := replace(spec, name=None))
-        if name and (name == spec.name or (spec.name is None and name not in names)):
+        if name and (name == spec.name or (spec.name is None and name not in taken_names)):
             del obsolete[unnamed]
         else:
-            new.append(spec)
+            missing.append(spec)
     # Dropping the constraints of element types first is faster.
     for spec in sorted(obsolete, key=lambda one: not one.is_dependent):
         out.drop_constraint(obsolete[spec])
-    for spec in new:
-        names.add(name := spec.name or free_name(spec, schema, names))
+    for spec in missing:
+        taken_names.add(name := spec.name or free_name(spec, schema, taken_names))
         out.create_constraint(replace(spec, name=name))
 
 
 def _dropped_names(body: GraphTypeBody, schema: Schema) -> Iterable[str]:
+    """Return the names of the constraints that a DROP removes. Raises ``SchemaError``."""
     dropped_types = {one.label for one in body.elements if one.entity == RELATIONSHIP}
     names = []
     for element in body.elements:
-        rules = _existing(schema, element.entity, element.label)
+        rules = _stored_constraints(schema, element.entity, element.label)
         if not element.is_bare and set(rules) != set(_constraints_of(element)):
             raise SchemaError(
                 f"The element type `{element.label}` has another definition: "
@@ -195,11 +217,11 @@ def _dropped_names(body: GraphTypeBody, schema: Schema) -> Iterable[str]:
                 code=_DROP_FAILED,
             )
         if element.entity == NODE:
-            for user in schema.enforcing.get(element.label, ()):
-                if user.label not in dropped_types:
+            for end in schema.enforcing.get(element.label, ()):
+                if end.label not in dropped_types:
                     raise SchemaError(
-                        f"The node element type `{element.label}` is the {user.kind} of the "
-                        f"relationship element type `{user.label}`. Drop or alter that one, too.",
+                        f"The node element type `{element.label}` is the {end.kind} of the "
+                        f"relationship element type `{end.label}`. Drop or alter that one, too.",
                         code=_DROP_FAILED,
                     )
         names += [rule.name for rule in rules]

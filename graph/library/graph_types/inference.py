@@ -2,6 +2,12 @@
 
 The result comes from the exact counts of ``graph_schema.py``, not from a sample. It includes the
 existing constraints, because ALTER CURRENT GRAPH TYPE SET would otherwise drop them.
+
+A *graph type* is a schema with an *element type* for each relationship type and for each
+*identifying* label. It is stored as constraints (called *rules* here), which are *dependent* on
+their element type. An *implied* label has no element type: if every ``Person`` is a ``Resident``,
+and no other node is, the result is ``(:Person => :Resident {...})``. A *closed* schema refuses
+whatever it does not declare.
 """
 
 from collections import defaultdict
@@ -31,28 +37,35 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 
 def _infer(call: Call, arguments: tuple[object, ...]) -> Iterator[Chunk]:
-    found = survey(call.root, call.budget)
-    present = call.root.constraints()
-    inferred = [*_node_rules(found, present), *_relationship_rules(found)]
-    identified = {(rule.entity, rule.label) for rule in inferred if rule.is_dependent}
+    counts = survey(call.root, call.budget)
+    existing = call.root.constraints()
+    inferred = [*_node_rules(counts, existing), *_relationship_rules(counts)]
+    with_element_type = {(rule.entity, rule.label) for rule in inferred if rule.is_dependent}
     rules = {rule.name: rule for rule in inferred}
-    for rule in present:
-        alike = dependent_constraint(rule.kind, rule.entity, rule.label, rule.properties, rule.type)
-        is_absorbed = not rule.indexed and (rule.entity, rule.label) in identified
-        rules[alike.name] = alike if is_absorbed else rule
+    # An existing constraint becomes part of the element type of its label, unless it owns an index.
+    # It replaces an inferred constraint of the same name.
+    for rule in existing:
+        as_dependent = dependent_constraint(
+            rule.kind, rule.entity, rule.label, rule.properties, rule.type
+        )
+        is_absorbed = not rule.indexed and (rule.entity, rule.label) in with_element_type
+        rules[as_dependent.name] = as_dependent if is_absorbed else rule
     text = specification(list(rules.values()))
     yield Chunk({"specification": Vector.objects([text], Kind.STRING)}, 1)
 
 
-def _node_rules(found: Survey, present: list[ConstraintInfo]) -> Iterator[ConstraintInfo]:
+def _node_rules(counts: Survey, existing: list[ConstraintInfo]) -> Iterator[ConstraintInfo]:
+    """Choose the identifying and the implied labels, and yield the constraints of each."""
+    # For each label, the combinations of labels in which it occurs.
     label_sets: dict[str, list[set[str]]] = defaultdict(list)
-    for group in found.nodes:
+    for group in counts.nodes:
         if group.count:
             for label in set(group.labels) - TOOL_LABELS:
                 label_sets[label].append(set(group.labels) - TOOL_LABELS)
+    # For each label, the other labels that all of its nodes have.
     companions = {label: set.intersection(*sets) - {label} for label, sets in label_sets.items()}
-    implied = {rule.type for rule in present if rule.kind == IMPLIED}
-    identifying = {rule.label for rule in present if rule.is_dependent and rule.entity == NODE}
+    implied = {rule.type for rule in existing if rule.kind == IMPLIED}
+    identifying = {rule.label for rule in existing if rule.is_dependent and rule.entity == NODE}
 
     def is_covered(label: str) -> bool:
         """Whether each node with the label has an identifying label that implies it."""
@@ -63,35 +76,41 @@ def _node_rules(found: Survey, present: list[ConstraintInfo]) -> Iterator[Constr
 
     # If two labels are on exactly the same nodes, the older one becomes the identifying label of
     # the element type, and the newer one is implied.
-    for label in sorted(found.labels, key=lambda name: found.labels[name].count)[::-1]:
+    for label in sorted(counts.labels, key=lambda name: counts.labels[name].count)[::-1]:
         if label in companions and label not in identifying and is_covered(label):
             implied.add(label)
     for label, others in companions.items():
-        rules = _property_rules(NODE, label, found.labels[label])
+        rules = _property_rules(NODE, label, counts.labels[label])
         if label not in implied:
             yield from rules
             yield from (dependent_constraint(IMPLIED, NODE, label, (), n) for n in others & implied)
         elif not is_covered(label):
+            # Some nodes with this implied label have no element type that describes them, so keep
+            # the types of its properties as ordinary constraints.
             typed = (rule for rule in rules if rule.kind == TYPE and "VECTOR" not in rule.type)
             yield from (replace(rule, is_dependent=False) for rule in typed)
 
 
-def _relationship_rules(found: Survey) -> Iterator[ConstraintInfo]:
-    for name, group in found.relationships.items():
+def _relationship_rules(counts: Survey) -> Iterator[ConstraintInfo]:
+    """Yield the constraints on each relationship type's properties and end nodes."""
+    for name, group in counts.relationships.items():
         yield from _property_rules(RELATIONSHIP, name, group)
-    common: dict[tuple[str, str], set[str]] = {}
-    for name, source, target in found.connections:
-        for kind, place in ((SOURCE, source), (TARGET, target)):
-            labels = set(found.nodes[place].labels) - TOOL_LABELS
-            common[name, kind] = common.get((name, kind), labels) & labels
-    rank = {label: (group.count, at) for at, (label, group) in enumerate(found.labels.items())}
-    for (name, kind), labels in common.items():
+    # For each type and end, find the labels that all nodes at that end have. The rarest of them is
+    # the most specific, and becomes the required one.
+    common_labels: dict[tuple[str, str], set[str]] = {}
+    for name, source, target in counts.connections:
+        for kind, group_index in ((SOURCE, source), (TARGET, target)):
+            labels = set(counts.nodes[group_index].labels) - TOOL_LABELS
+            common_labels[name, kind] = common_labels.get((name, kind), labels) & labels
+    rank = {label: (group.count, at) for at, (label, group) in enumerate(counts.labels.items())}
+    for (name, kind), labels in common_labels.items():
         if labels:
             rarest = min(labels, key=rank.__getitem__)
             yield dependent_constraint(kind, RELATIONSHIP, name, (), rarest)
 
 
 def _property_rules(entity: str, name: str, group: SchemaGroup) -> Iterator[ConstraintInfo]:
+    """Declare a label or type, and yield the constraints that all of its entities satisfy."""
     yield dependent_constraint(DECLARED, entity, name)
     for key, counts in group.properties.items():
         types = _union(counts)

@@ -1,4 +1,10 @@
-"""Formats constraints as a graph type, as Neo4j's SHOW CURRENT GRAPH TYPE does."""
+"""Formats constraints as a graph type, as Neo4j's SHOW CURRENT GRAPH TYPE does.
+
+A graph type is stored as constraints, called *rules* here. The *dependent* rules of one label or
+relationship type form its *element type*, such as ``(:`Person` => {`name` :: STRING NOT NULL})``.
+All other rules are listed after the element types, as CONSTRAINT entries. ``identified`` holds the
+(entity, label) pairs that have an element type.
+"""
 
 from collections import defaultdict
 from collections.abc import Container, Iterable, Sequence
@@ -63,6 +69,7 @@ def element_types(rules: Iterable[ConstraintInfo]) -> list[str]:
 
 
 def _element_type(rules: list[ConstraintInfo], identified: _Subjects) -> str:
+    """Format the dependent rules of one label or relationship type."""
     text = f":{quoted_name(rules[0].label)} =>"
     if implied := sorted(rule.type for rule in rules if rule.kind == IMPLIED):
         text += f" :{'&'.join(map(quoted_name, implied))}"
@@ -80,12 +87,14 @@ def _element_type(rules: list[ConstraintInfo], identified: _Subjects) -> str:
 
 
 def _type(types_by_kind: dict[str, str]) -> str:
+    """Format the type of a property, given the allowed types by the kind of each of its rules."""
     if EXISTS not in types_by_kind:
         return types_by_kind.get(TYPE, ANY_VALUE)
     return " | ".join(f"{name} NOT NULL" for name in types_by_kind.get(TYPE, "ANY").split(" | "))
 
 
 def _reference(entity: str, name: str, identified: _Subjects) -> str:
+    """Format a label or type. An arrow after it says that it has an element type."""
     return f":{quoted_name(name)}" + (" =>" if (entity, name) in identified else "")
 
 

@@ -3,6 +3,10 @@
 ``_TABLE`` maps each Memgraph signature to the equivalent APOC procedure or function, whose
 arguments and columns have the same order. ``_STATEMENTS`` holds the procedures that are implemented
 in Cypher.
+
+To add a procedure, add a line to one of these tables. ``_WRITING_STATEMENTS`` is like
+``_STATEMENTS``, for procedures that change the graph. The loops after the tables register them in
+``PROCEDURES`` when this module is imported.
 """
 
 import datetime
@@ -55,7 +59,9 @@ uuid_generator.get() :: (uuid :: STRING) = apoc.create.uuid
 """  # noqa: E501 - a table
 
 
-def _of_function(function: Callable[..., Any], context: bool) -> Callable[..., Iterator[Any]]:
+def _as_procedure(function: Callable[..., Any], context: bool) -> Callable[..., Iterator[Any]]:
+    """Wrap a function as a procedure that yields its result as one row."""
+
     def run(call: Call, *arguments: Any) -> Iterator[Any]:
         leading = (call.execution.context,) if context else ()
         yield (function(*leading, *arguments),)
@@ -63,7 +69,8 @@ def _of_function(function: Callable[..., Any], context: bool) -> Callable[..., I
     return run
 
 
-def _declare(line: str) -> None:
+def _declare_alias(line: str) -> None:
+    """Register one line of ``_TABLE``, which reads ``signature = name in APOC``."""
     signature, _, name = line.rpartition(" = ")
     for space in APOC_SPACES:
         if name in space.procedures:
@@ -72,11 +79,11 @@ def _declare(line: str) -> None:
             declare(space.steps[name])
             return
     function, options, text = source_of(name)
-    PROCEDURES.procedure(signature, text)(_of_function(function, options["context"]))
+    PROCEDURES.procedure(signature, text)(_as_procedure(function, options["context"]))
 
 
 for _line in _TABLE.strip().splitlines():
-    _declare(_line)
+    _declare_alias(_line)
 
 # The filters of a path expansion, in APOC's syntax.
 _FILTERS: Final = (
@@ -207,7 +214,7 @@ _STATEMENTS: Final = {
         "of[toString(id(one[i]))] = of[toString(id(other[j]))] AS connected",
     ),
 }
-_WRITING: Final = {
+_WRITING_STATEMENTS: Final = {
     "graph_util.chain_nodes(nodes :: LIST<NODE>, edge_type :: STRING) :: "
     "(connections :: LIST<RELATIONSHIP>)": (
         "Creates a relationship from each node to the next one.",
@@ -294,7 +301,11 @@ _WRITING: Final = {
 }
 
 
-def _statement(names: Sequence[str], text: str, writes: bool) -> Callable[..., Iterator[Any]]:
+def _statement_runner(
+    names: Sequence[str], text: str, writes: bool
+) -> Callable[..., Iterator[Any]]:
+    """Build a procedure that runs the Cypher ``text``, with parameters called ``names``."""
+
     def run(call: Call, *arguments: Any) -> Iterator[Any]:
         if writes:
             call.changes.flush()
@@ -305,21 +316,24 @@ def _statement(names: Sequence[str], text: str, writes: bool) -> Callable[..., I
     return run
 
 
-for _table, _writes in ((_STATEMENTS, False), (_WRITING, True)):
+for _table, _writes in ((_STATEMENTS, False), (_WRITING_STATEMENTS, True)):
     for _signature, (_text, _query) in _table.items():
+        # Take the names of the arguments from the signature.
         _inner = _signature.partition("(")[2].partition(") :: (")[0].removesuffix(")")
         _names = [part.split()[0] for part in _inner.split(", ") if " :: " in part]
-        PROCEDURES.procedure(_signature, _text, writes=_writes)(_statement(_names, _query, _writes))
+        PROCEDURES.procedure(_signature, _text, writes=_writes)(
+            _statement_runner(_names, _query, _writes)
+        )
 
 
 PROCEDURES.procedure(
     "util_module.md5(values :: ANY) :: (result :: STRING)",
     "The MD5 hash of a value, or of a list of them.",
-)(_of_function(md5, False))
+)(_as_procedure(md5, False))
 PROCEDURES.procedure(
     "text.format(text :: STRING, parameters :: LIST<ANY>) :: (result :: STRING)",
     "A text with values in the places of {}.",
-)(_of_function(formatted, False))
+)(_as_procedure(formatted, False))
 
 
 # ----------------------------------------------------------------------------- dates

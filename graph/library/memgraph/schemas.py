@@ -1,4 +1,9 @@
-"""The schema introspection procedures of Memgraph's library."""
+"""The schema introspection procedures of Memgraph's library.
+
+``llm_util.schema``, ``meta_util.schema`` and ``meta.stats_*`` format the counts of
+``procedures/graph_schema.py``. ``schema.assert`` changes the schema: it creates the indexes and
+constraints that it is given, and by default drops the others.
+"""
 
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
@@ -49,26 +54,32 @@ def _properties(group: SchemaGroup) -> list[dict[str, str]]:
 def llm_schema(call: Call, output: str) -> Iterator[Any]:
     if output.lower() not in ("prompt_ready", "raw"):
         raise ValueError("The output type must be 'prompt_ready' or 'raw'.")
-    found = survey(call.root, call.budget)
+    counts = survey(call.root, call.budget)
     nodes = {
-        label: _properties(found.labels.get(label, SchemaGroup(()))) for label in call.root.labels()
+        label: _properties(counts.labels.get(label, SchemaGroup(())))
+        for label in call.root.labels()
     }
-    relationships = {name: _properties(group) for name, group in found.relationships.items()}
-    joined = sorted(joined_labels(found))
+    relationships = {name: _properties(group) for name, group in counts.relationships.items()}
+    joined = sorted(joined_labels(counts))
     if output.lower() == "raw":
-        ways = [{"start": one, "type": name, "end": other} for one, name, other in joined]
-        yield ({"node_props": nodes, "rel_props": relationships, "relationships": ways},)
+        patterns = [
+            {"start": source, "type": name, "end": target} for source, name, target in joined
+        ]
+        yield ({"node_props": nodes, "rel_props": relationships, "relationships": patterns},)
         return
     lines = ["Node properties are the following:"]
-    lines += [f"Node name: '{label}', Node properties: {held}" for label, held in nodes.items()]
+    lines += [
+        f"Node name: '{label}', Node properties: {properties}"
+        for label, properties in nodes.items()
+    ]
     lines += ["", "Relationship properties are the following:"]
     lines += [
-        f"Relationship Name: '{name}', Relationship Properties: {held}"
-        for name, held in relationships.items()
-        if held
+        f"Relationship Name: '{name}', Relationship Properties: {properties}"
+        for name, properties in relationships.items()
+        if properties
     ]
     lines += ["", "The relationships are the following:"]
-    lines += [f"['(:{one})-[:{name}]->(:{other})']" for one, name, other in joined]
+    lines += [f"['(:{source})-[:{name}]->(:{target})']" for source, name, target in joined]
     yield ("\n".join(lines) + "\n",)
 
 
@@ -117,28 +128,35 @@ def schema_graph(call: Call, include_properties: bool) -> Iterator[Any]:
     right=Right.SCHEMA,
 )
 def assert_schema(
-    call: Call, indexes: Any, unique: Any, existing: Any, drop: bool
+    call: Call, indexes: Any, unique: Any, existence: Any, drop: bool
 ) -> Iterator[Any]:
+    # A dictionary serves as an ordered set.
     wanted = {
         **{
-            _SchemaRule("index", RANGE if place[1] else LABEL, *place): None
-            for place in _of(indexes)
+            _SchemaRule("index", RANGE if label_and_keys[1] else LABEL, *label_and_keys): None
+            for label_and_keys in _labels_and_keys(indexes)
         },
-        **{_SchemaRule("constraint", EXISTS, *place): None for place in _of(existing)},
-        **{_SchemaRule("constraint", UNIQUE, *place): None for place in _of(unique)},
+        **{
+            _SchemaRule("constraint", EXISTS, *label_and_keys): None
+            for label_and_keys in _labels_and_keys(existence)
+        },
+        **{
+            _SchemaRule("constraint", UNIQUE, *label_and_keys): None
+            for label_and_keys in _labels_and_keys(unique)
+        },
     }
     root = call.changes.root
-    own = [info for info in root.indexes() if info.constraint is None]
+    standalone_indexes = [info for info in root.indexes() if info.constraint is None]
     constraints = [info for info in root.constraints() if not info.is_dependent]
-    there = [
+    present_rules = [
         _SchemaRule(target, info.kind, info.label, info.properties)
-        for target, found in (("index", own), ("constraint", constraints))
-        for info in found
+        for target, infos in (("index", standalone_indexes), ("constraint", constraints))
+        for info in infos
         if info.entity == NODE and info.kind in _ASSERTED_KINDS[target]
     ]
     # Drop before creating, because an existing index may conflict with a new constraint.
     if drop:
-        for rule in there:
+        for rule in present_rules:
             if rule not in wanted:
                 call.changes.apply(schema_write_set(rule.command("drop"), call.changes.root))
                 yield rule.row("Dropped")
@@ -174,7 +192,7 @@ class _SchemaRule(NamedTuple):
         return action, key, keys, self.label, unique
 
 
-def _of(wanted: Mapping[str, Any] | None) -> Iterator[tuple[str, tuple[str, ...]]]:
+def _labels_and_keys(wanted: Mapping[str, Any] | None) -> Iterator[tuple[str, tuple[str, ...]]]:
     """Yield (label, keys) pairs. An empty key or list stands for the label without keys."""
     for label, several in (wanted or {}).items():
         for keys in several or [""]:
@@ -189,17 +207,19 @@ _COUNTS: Final = (
 
 
 def _stats(call: Call, update: bool = False) -> Iterator[Any]:
-    for labels, types, keys, nodes, relationships, by_label, ways, by_type, _ in apoc_stats(call):
-        found = {
+    for labels, types, keys, nodes, relationships, by_label, by_pattern, by_type, _ in apoc_stats(
+        call
+    ):
+        counts = {
             "labelCount": labels,
             "relationshipTypeCount": types,
             "nodeCount": nodes,
             "relationshipCount": relationships,
             "labels": by_label,
-            "relationshipTypes": ways,
+            "relationshipTypes": by_pattern,
             "relationshipTypesCount": by_type,
         }
-        yield *found.values(), {**found, "propertyKeyCount": keys}
+        yield *counts.values(), {**counts, "propertyKeyCount": keys}
 
 
 _TEXT: Final = "How many nodes and relationships there are, by label and type."

@@ -1,4 +1,9 @@
-"""``text_search`` and ``vector_search``: Memgraph's names for searches in indexes."""
+"""``text_search`` and ``vector_search``: Memgraph's names for searches in indexes.
+
+These procedures translate Memgraph's arguments, call the searches behind Neo4j's
+``db.index.fulltext.*`` and ``db.index.vector.*``, and rename the result columns. ``SEARCHING`` at
+the end lists them. ``name`` is always the name of the procedure, for error messages.
+"""
 
 import json
 import re
@@ -37,12 +42,12 @@ _DEFAULTS: Final = {
 # texts
 
 
-def _terms(query: str) -> str:
+def _to_lucene(query: str) -> str:
     """Translate Memgraph's text query to Lucene's syntax: ``data.title:fox`` is ``title:fox``."""
     return _PREFIX.sub(lambda found: found[0] if found[0][0] == '"' else "", query)
 
 
-def _pattern(expression: str) -> str:
+def _regex_to_lucene(expression: str) -> str:
     """Convert a regular expression to a Lucene query, ``/expression/``, with slashes escaped."""
     return "/" + re.sub(r"\\.|/", lambda m: r"\/" if m[0] == "/" else m[0], expression) + "/"
 
@@ -71,23 +76,24 @@ def _fuzzy(query: str, distance: int) -> str:
     return _WORD.sub(lambda found: f"{found[1]}~{distance}" if found[1] else found[0], query)
 
 
-def _texts(
+def _search_texts(
     name: str,
     entity: str,
-    read: Callable[[str], str],
+    translate: Callable[[str], str],
     call: Call,
     arguments: Row,
 ) -> Iterator[Chunk]:
+    """Search a full-text index. ``translate`` converts the query to Lucene's syntax."""
     index, query, config = arguments
     limit, distance = _options(name, config)
-    wanted = None if query is None else read(query)
-    if wanted and distance:
-        if read is _pattern:
+    lucene_query = None if query is None else translate(query)
+    if lucene_query and distance:
+        if translate is _regex_to_lucene:
             raise call_failed(name, "a regular expression takes no fuzzy_distance")
-        wanted = _fuzzy(wanted, distance)
-    for found in query_texts(name, entity, call, (index, wanted, {"limit": limit})):
-        columns = {_COLUMNS[entity]: found.columns[entity], "score": found.columns["score"]}
-        yield Chunk(columns, found.length)
+        lucene_query = _fuzzy(lucene_query, distance)
+    for hits in query_texts(name, entity, call, (index, lucene_query, {"limit": limit})):
+        columns = {_COLUMNS[entity]: hits.columns[entity], "score": hits.columns["score"]}
+        yield Chunk(columns, hits.length)
 
 
 _AGGREGATIONS: Final[dict[str, Callable[[list[float]], float | None]]] = {
@@ -101,14 +107,14 @@ _AGGREGATIONS: Final[dict[str, Callable[[list[float]], float | None]]] = {
 
 def _aggregate(name: str, entity: str, call: Call, arguments: Row) -> Iterator[Chunk]:
     """Aggregate a query's hits by a request like ``{"n": {"avg": {"field": "data.price"}}}``."""
-    index, query, wanted, limit = arguments
+    index, query, request, limit = arguments
     read = call.root.node_property if entity == NODE else call.root.relationship_property
-    found = list(_texts(name, entity, _terms, call, (index, query, limit)))
+    hit_chunks = list(_search_texts(name, entity, _to_lucene, call, (index, query, limit)))
     ids = np.concatenate(
-        [np.empty(0, np.int64), *[c.columns[_COLUMNS[entity]].data for c in found]]
+        [np.empty(0, np.int64), *[c.columns[_COLUMNS[entity]].data for c in hit_chunks]]
     )
     result = {}
-    for title, kind, key in _wanted(name, wanted):
+    for title, kind, key in _parse_aggregations(name, request):
         values = [value for value in read(ids, key).to_list() if value is not None]
         if kind != "value_count":
             values = [float(value) for value in values if type(value) in (int, float)]
@@ -117,7 +123,7 @@ def _aggregate(name: str, entity: str, call: Call, arguments: Row) -> Iterator[C
     yield Chunk({"aggregation": Vector.of(Kind.STRING, [text])}, 1)
 
 
-def _wanted(name: str, text: Any) -> Iterator[tuple[str, str, str]]:
+def _parse_aggregations(name: str, text: Any) -> Iterator[tuple[str, str, str]]:
     """Parse a JSON aggregation request into (result name, aggregate, property) triples."""
     try:
         for title, asked in json.loads(text).items():
@@ -137,16 +143,16 @@ def _text_procedures(entity: str) -> Iterator[Procedure]:
     ending = "" if entity == NODE else "_edges"
     index = (("index_name", "string"), ("search_query", "string"))
     for name, read, text in (
-        ("search", _terms, "with texts that answer a query"),
-        ("search_all", _terms, "with a text in any property that answers a query"),
-        ("regex_search", _pattern, "with a word that matches a regular expression"),
+        ("search", _to_lucene, "with texts that answer a query"),
+        ("search_all", _to_lucene, "with a text in any property that answers a query"),
+        ("regex_search", _regex_to_lucene, "with a word that matches a regular expression"),
     ):
         full = f"text_search.{name}{ending}"
         yield Procedure(
             full,
             (*index, ("config", "any")),
             ((_COLUMNS[entity], entity), ("score", "float")),
-            compute=partial(_texts, full, entity, read),
+            compute=partial(_search_texts, full, entity, read),
             defaults=(_LIMIT,),
             description=f"The {entity}s {text}, the best first.",
         )
@@ -164,9 +170,9 @@ def _text_procedures(entity: str) -> Iterator[Procedure]:
 # vectors
 
 
-def _vectors(name: str, entity: str, call: Call, arguments: Row) -> Iterator[Chunk]:
-    found = query_vectors(name, entity, call, arguments)
-    scores = found.columns["score"].data
+def _search_vectors(name: str, entity: str, call: Call, arguments: Row) -> Iterator[Chunk]:
+    hits = query_vectors(name, entity, call, arguments)
+    scores = hits.columns["score"].data
     index = call.root.schema.indexes[arguments[0]]
     assert isinstance(index, VectorIndex)
     # The scores are Neo4j's, (1 + cosine) / 2 and 1 / (1 + square of the distance).
@@ -174,10 +180,10 @@ def _vectors(name: str, entity: str, call: Call, arguments: Row) -> Iterator[Chu
     distance = 1 - similarity if index.cosine else 1 / np.maximum(scores, 1e-300) - 1
     columns = {
         "distance": Vector.of(Kind.FLOAT, distance),
-        _COLUMNS[entity]: found.columns[entity],
+        _COLUMNS[entity]: hits.columns[entity],
         "similarity": Vector.of(Kind.FLOAT, similarity),
     }
-    yield Chunk(columns, found.length)
+    yield Chunk(columns, hits.length)
 
 
 def _vector_search(entity: str) -> Procedure:
@@ -186,7 +192,7 @@ def _vector_search(entity: str) -> Procedure:
         name,
         (("index_name", "string"), ("result_set_size", "integer"), ("query_vector", "any")),
         (("distance", "float"), (_COLUMNS[entity], entity), ("similarity", "float")),
-        compute=partial(_vectors, name, entity),
+        compute=partial(_search_vectors, name, entity),
         description=f"The {entity}s whose vectors are nearest to a given one, the nearest first.",
     )
 

@@ -1,5 +1,11 @@
 """Procedures that list a database's earlier states, and diff a branch or an earlier state.
 
+The table ``BRANCH_PROCEDURES`` at the end declares them: ``rayft.branch.diff``, ``rayft.past.diff``
+and ``rayft.past.states``. A *state* is the graph as some commit left it, and the *past* is a
+database's time-travel history of such states. A *root* is one version of the graph. A diff has one
+row for each node, relationship, index or constraint that differs, such as ``("changed", "node", 7,
+elementId, before, after)``.
+
 Entities are returned as maps, because the query could not read a deleted entity from its graph.
 """
 
@@ -20,7 +26,7 @@ from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
 from rayft.graph.values.vector import Chunk
 
-_ROWS: Final = 256
+_ROWS_PER_CHUNK: Final = 256
 _OUTPUTS: Final = (
     ("change", "string"),
     ("entity", "string"),
@@ -29,6 +35,7 @@ _OUTPUTS: Final = (
     ("before", "map"),
     ("after", "map"),
 )
+# The column ``state`` is a digest of the whole diff, and is the same in every row.
 _BRANCH_OUTPUTS: Final = (*_OUTPUTS, ("state", "string"))
 _STATE_OUTPUTS: Final = (
     ("time", "any"),
@@ -39,7 +46,7 @@ _STATE_OUTPUTS: Final = (
     ("nodeChange", "integer"),
     ("relationshipChange", "integer"),
 )
-_COUNTS: Final = 4  # the last four columns of ``_STATE_OUTPUTS`` are counts
+_COUNT_COLUMNS: Final = 4  # the last four columns of ``_STATE_OUTPUTS`` are counts
 _AUTHOR_OUTPUTS: Final = (
     ("user", "string"),
     ("operation", "string"),
@@ -48,11 +55,14 @@ _AUTHOR_OUTPUTS: Final = (
     ("commits", "integer"),
 )
 _ALL_STATE_OUTPUTS: Final = (*_STATE_OUTPUTS, *_AUTHOR_OUTPUTS, ("revertedBy", "string"))
-_OMITTED: Final = ""  # not null, which a search for a state that found nothing gives
+# The default for a state that the call leaves out. It is not null, because a query that looks for a
+# state and finds none passes null, which must not be taken for an omitted argument.
+_OMITTED: Final = ""
 _FAILED: Final = "Neo.ClientError.Procedure.ProcedureCallFailed"
 
 
-def _diff(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
+def _diff_of_branch(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
+    """Run ``rayft.branch.diff``: compare the graph from which the branch began with its own."""
     caller = call.budget.caller
     if caller.base is None:
         raise GraphError(
@@ -60,38 +70,46 @@ def _diff(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
             f"session on a branch, or after USE `{caller.database}@name`.",
             code=_FAILED,
         )
-    return _changes(call, caller.base(), stored_root(call.root))
+    return _diff_chunks(call, caller.base(), stored_root(call.root))
 
 
 def _diff_of_states(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
+    """Run ``rayft.past.diff``, which compares two states.
+
+    With fewer than two arguments, a session on a past state takes that state as the first. If a
+    second is still missing, it is the present graph.
+    """
     caller = call.budget.caller
-    own = stored_root(call.root)
-    present = caller.present or own
-    named = [state for state in arguments if state != _OMITTED]
-    roots = [_past(call).root_at(state, present, call.budget.check) for state in named]
+    session_root = stored_root(call.root)
+    # ``caller.present`` is set only in a session on a past state.
+    present = caller.present or session_root
+    named_states = [state for state in arguments if state != _OMITTED]
+    roots = [_history_of(call).root_at(state, present, call.budget.check) for state in named_states]
     if caller.present is not None and len(roots) < 2:
-        roots.insert(0, own)
+        roots.insert(0, session_root)
     if not roots:
         raise GraphError(
             "This session is not on a past state. Name one or two states, as in "
             "rayft.past.diff('2026-12-26T14:05:00Z').",
             code=_FAILED,
         )
-    return _changes(call, *[*roots, present][:2])
+    return _diff_chunks(call, *[*roots, present][:2])
 
 
-def _changes(call: Call, old: Root, new: Root) -> Iterator[Chunk]:
+def _diff_chunks(call: Call, old: Root, new: Root) -> Iterator[Chunk]:
+    """Yield the differences between two roots that the user may see."""
     reviewer = Reviewer(call.root.restrictions, call.budget.caller.sees_schema, call.budget.check)
     changed = diff(old, new, call.budget.check)
-    rows = (_row(each, new.database) for each in reviewer.rows(changed))
-    if "state" in call.wanted:  # it takes a pass over all rows
+    rows = (_diff_row(each, new.database) for each in reviewer.rows(changed))
+    if "state" in call.wanted:  # the digest costs an extra pass over all rows
         state = reviewer.state(changed)
         yield from _chunks(call, _BRANCH_OUTPUTS, ((*row, state) for row in rows))
     else:
         yield from _chunks(call, _OUTPUTS, rows)
 
 
-def _past(call: Call) -> KeptPast:
+def _history_of(call: Call) -> KeptPast:
+    """Return the database's time-travel history, or raise ``GraphError`` if it keeps none."""
     caller = call.budget.caller
     if caller.past is None:
         raise GraphError(
@@ -102,39 +120,47 @@ def _past(call: Call) -> KeptPast:
     return caller.past
 
 
-def _states(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
+def _list_states(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
+    """Run ``rayft.past.states``."""
     restrictions = call.root.restrictions
     with_authors = any(name in call.wanted for name, _ in _AUTHOR_OUTPUTS)
-    rows = _past(call).states(with_authors=with_authors, with_reverts="revertedBy" in call.wanted)
+    rows = _history_of(call).states(
+        with_authors=with_authors, with_reverts="revertedBy" in call.wanted
+    )
     if restrictions is not None and restrictions.hides:
+        # The counts would include hidden entities, so a restricted user gets nulls for them.
         end = len(_STATE_OUTPUTS)
-        rows = ((*row[: end - _COUNTS], *[None] * _COUNTS, *row[end:]) for row in rows)
+        rows = (
+            (*row[: end - _COUNT_COLUMNS], *[None] * _COUNT_COLUMNS, *row[end:]) for row in rows
+        )
     return _chunks(call, _ALL_STATE_OUTPUTS, rows)
 
 
 def _chunks(
     call: Call, outputs: Sequence[tuple[str, str]], rows: Iterator[tuple[Any, ...]]
 ) -> Iterator[Chunk]:
-    while page := list(islice(rows, _ROWS)):
+    while page := list(islice(rows, _ROWS_PER_CHUNK)):
         call.budget.check()
         yield chunk_of(outputs, page)
 
 
-def _row(change: DiffRow, database: str) -> tuple[Any, ...]:
+def _diff_row(change: DiffRow, database: str) -> tuple[Any, ...]:
+    """Convert one difference to a row with the columns ``_OUTPUTS``."""
     before, after = change
-    what = "created" if before is None else "deleted" if after is None else "changed"
-    either = before if after is None else after
+    change_type = "created" if before is None else "deleted" if after is None else "changed"
+    item = before if after is None else after
     identity: tuple[str, int | None, str | None]
-    if isinstance(either, Node):
-        identity = "node", either.id, node_element_id(database, either.id)
-    elif isinstance(either, Relationship):
-        identity = "relationship", either.id, relationship_element_id(database, either.id)
+    if isinstance(item, Node):
+        identity = "node", item.id, node_element_id(database, item.id)
+    elif isinstance(item, Relationship):
+        identity = "relationship", item.id, relationship_element_id(database, item.id)
     else:
-        identity = "index" if isinstance(either, IndexInfo) else "constraint", None, None
-    return what, *identity, _described(before), _described(after)
+        identity = "index" if isinstance(item, IndexInfo) else "constraint", None, None
+    return change_type, *identity, _as_map(before), _as_map(after)
 
 
-def _described(item: Node | Relationship | Rule | None) -> dict[str, Any] | None:
+def _as_map(item: Node | Relationship | Rule | None) -> dict[str, Any] | None:
+    """Describe an entity, an index or a constraint for the column ``before`` or ``after``."""
     if item is None:
         return None
     if isinstance(item, Node):
@@ -150,7 +176,7 @@ BRANCH_PROCEDURES: Final[Procedures] = {
         "rayft.branch.diff",
         (),
         _BRANCH_OUTPUTS,
-        compute=_diff,
+        compute=_diff_of_branch,
         description="What this branch has changed since it was created, reset or merged.",
         on_request=("state",),
     ),
@@ -170,7 +196,7 @@ BRANCH_PROCEDURES: Final[Procedures] = {
         "rayft.past.states",
         (),
         _ALL_STATE_OUTPUTS,
-        compute=_states,
+        compute=_list_states,
         description="The readable states of this database, the newest first, and who wrote them.",
         on_request=("revertedBy",),
     ),

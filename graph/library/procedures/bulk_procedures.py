@@ -1,12 +1,20 @@
-"""``rayft.import.create``: many nodes and relationships at once, for ``rayft import``.
+"""The servers' side of ``rayft import``: procedures that write or look up a batch at once.
 
-The argument is an encoded write set (``write_set_codec.py``), so data needs no conversion between
-rows and columns on its way from the files to the graph. New entities have no ids yet: nodes are
-numbered from 0, and get their ids here in that order. ``rayft.import.merge`` also updates existing
-entities, and returns the first id of its new relationships if it creates any. With a second
-argument, it first checks that no other client has created the same entities (``key_checks.py``).
+* ``rayft.import.create(rows)`` creates nodes and relationships.
+* ``rayft.import.merge(rows, check)`` also updates existing ones. With ``check``, it first makes
+  sure that no other client has created the same entities since the import looked them up
+  (``key_checks.py``).
+* ``rayft.import.find(label, key, values)`` maps a column of keys to node ids. Both columns are
+  encoded as bytes.
 
-``rayft.import.find`` maps a column of keys to node ids. Both columns are encoded as bytes.
+A *write set* is a list of operations such as "create these nodes" or "set this property". ``rows``
+is a write set that the client has encoded (``write_set_codec.py``), so the data stays in columns on
+its way from the files to the graph. The procedures decode it as ``batch``, check it, and copy it to
+``validated``, which they apply.
+
+New entities have no ids in ``batch``. Its new nodes are numbered from 0, and get consecutive ids
+here in that order. The column ``first`` returns the first of those ids. If ``merge`` creates
+relationships, it returns the first id of these instead.
 """
 
 from collections.abc import Iterator
@@ -40,68 +48,78 @@ FIND_NODES: Final = "rayft.import.find"
 _NO_NODE: Final = -1
 SEVERAL: Final = -2
 # The number of keys that are looked up between two checks of the deadline.
-_FOUND_ROWS: Final = 65_536  # tuning only; tests vary it from 1 to 16
-# The largest batch whose names are listed. That blocks other writes for some tens of milliseconds.
-_NAMED_BYTES_MAX: Final = 4 * 2**20
+_KEYS_PER_LOOKUP: Final = 65_536  # tuning only; tests vary it from 1 to 16
+# The largest batch that ``batch_names`` decodes. Decoding that much blocks other writes for some
+# tens of milliseconds.
+_INSPECTED_BYTES_MAX: Final = 4 * 2**20
 
 _CREATIONS: Final = (CreateNodes, CreateRelationships, NewNode, NewRelationship)
 _UPDATES: Final = (SetNodeProperty, AddLabel, SetRelationshipProperty, DeleteRelationships)
 
 
 def _create(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-    given = _decoded(CREATE_ROWS, arguments[0], ())
+    """Run ``rayft.import.create``."""
+    batch = _decode_batch(CREATE_ROWS, arguments[0], ())
     # The write set is rebuilt, because its methods validate names and values.
-    step = WriteSet(allows_nested=call.budget.nested_properties)
-    first = _add_nodes(call, given, step)
-    _add_relationships(call, given, step)
-    yield _applied(call, step, first)
+    validated = WriteSet(allows_nested=call.budget.nested_properties)
+    first_node = _add_nodes(call, batch, validated)
+    _add_relationships(call, batch, validated)
+    yield _apply(call, validated, first_node)
 
 
 def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-    given = _decoded(MERGE_ROWS, arguments[0], _UPDATES)
-    step = WriteSet(allows_nested=call.budget.nested_properties)
+    """Run ``rayft.import.merge``: check the lookups, create the new entities, update the others."""
+    batch = _decode_batch(MERGE_ROWS, arguments[0], _UPDATES)
+    validated = WriteSet(allows_nested=call.budget.nested_properties)
     if arguments[1] is not None:
         check = KeyCheck.parse(arguments[1])
-        _check_lookups(call, check, given)
-        for each in check.confirmations:
-            call.budget.add_read_dependency(_read_dependency(each, given))
+        _check_lookups(call, check, batch)
+        # Record what the import relied on without changing it, so that a revert keeps it.
+        for confirmation in check.confirmations:
+            call.budget.add_read_dependency(_read_dependency(confirmation, batch))
         for label, keys in check.constrained:
             call.budget.add_read_dependency(rule_target(label, keys))
-    first = _add_nodes(call, given, step)
-    first_relationship = _add_relationships(call, given, step)
-    for op in _updates(given):
+    first_node = _add_nodes(call, batch, validated)
+    first_relationship = _add_relationships(call, batch, validated)
+    for op in _without_creations(batch):
         if isinstance(op, SetNodeProperty):
             _check_alive(call, op.ids)
-            step.set_node_property(op.ids, op.key, op.values)
+            validated.set_node_property(op.ids, op.key, op.values)
         elif isinstance(op, AddLabel):
             _check_alive(call, op.ids)
-            step.add_label(op.ids, op.label)
+            validated.add_label(op.ids, op.label)
         elif isinstance(op, (SetRelationshipProperty, DeleteRelationships)):
             if not call.root.relationships_alive(op.ids).all():
                 raise CypherArgumentError("A relationship that is to be updated does not exist.")
             if isinstance(op, DeleteRelationships):
-                step.delete_relationships(op.ids)
+                validated.delete_relationships(op.ids)
             else:
-                step.set_relationship_property(op.ids, op.key, op.values)
-    yield _applied(call, step, first if first_relationship is None else first_relationship)
+                validated.set_relationship_property(op.ids, op.key, op.values)
+    yield _apply(call, validated, first_node if first_relationship is None else first_relationship)
 
 
-def _read_dependency(confirmation: Confirmation, given: WriteSet) -> ReadDependency:
+def _read_dependency(confirmation: Confirmation, batch: WriteSet) -> ReadDependency:
+    """Convert the import's list of entities that it relies on to a read dependency.
+
+    A confirmation without id ranges stands for the entities that this batch updates.
+    """
     if confirmation.bounds or confirmation.is_whole:
         return confirmation
     of_nodes = confirmation.of_nodes
-    kind = SetNodeProperty if of_nodes else SetRelationshipProperty
-    ids = next((op.ids for op in _updates(given) if isinstance(op, kind)), _array([]))
+    setter = SetNodeProperty if of_nodes else SetRelationshipProperty
+    ids = next(
+        (op.ids for op in _without_creations(batch) if isinstance(op, setter)), _id_array([])
+    )
     return Match(of_nodes, (confirmation.name,) if of_nodes else (), confirmation.keys, ids)
 
 
-def _check_lookups(call: Call, check: KeyCheck, given: WriteSet) -> None:
+def _check_lookups(call: Call, check: KeyCheck, batch: WriteSet) -> None:
     """Refuse a batch whose new entities exist by now, or whose existing ones are gone."""
-    for step in given.steps:
+    for step in batch.steps:
         if isinstance(step, CreateRelationships):
             _check_alive(call, np.concatenate([step.sources, step.targets]))
-    check.enforce(call, given)
-    for op in _updates(given):
+    check.enforce(call, batch)
+    for op in _without_creations(batch):
         if check.of_nodes and isinstance(op, (SetNodeProperty, AddLabel)):
             alive = call.root.nodes_alive(op.ids)
         elif isinstance(op, (SetRelationshipProperty, DeleteRelationships)):
@@ -117,88 +135,96 @@ def batch_names(rows: Any, check: Any = None) -> tuple[set[str], set[str]] | Non
 
     Returns None if the batch also updates entities, is not valid, or takes long to decode.
     """
-    if not isinstance(rows, bytes) or len(rows) > _NAMED_BYTES_MAX:
+    if not isinstance(rows, bytes) or len(rows) > _INSPECTED_BYTES_MAX:
         return None
     try:
-        steps = _decoded(MERGE_ROWS, rows, ()).steps
-        parsed = None if check is None else KeyCheck.parse(check)
+        steps = _decode_batch(MERGE_ROWS, rows, ()).steps
+        key_check = None if check is None else KeyCheck.parse(check)
     except GraphError:
         return None
     labels = {
-        name for one in steps if isinstance(one, CreateNodes | NewNode) for name in one.labels
+        name for step in steps if isinstance(step, CreateNodes | NewNode) for name in step.labels
     }
-    types = {one.type for one in steps if isinstance(one, CreateRelationships | NewRelationship)}
-    if parsed is not None:
-        (labels if parsed.of_nodes else types).update(rule.name for rule in parsed.rules)
+    types = {step.type for step in steps if isinstance(step, CreateRelationships | NewRelationship)}
+    if key_check is not None:
+        (labels if key_check.of_nodes else types).update(rule.name for rule in key_check.rules)
     return labels, types
 
 
-def _add_nodes(call: Call, given: WriteSet, step: WriteSet) -> int:
-    """Add the new nodes to ``step``, and return the id of the first."""
-    nodes = [op for op in given.steps if isinstance(op, CreateNodes)]
-    singles = [one for one in given.steps if isinstance(one, NewNode)]
-    numbers = np.concatenate([_array([one.id for one in singles]), *(op.ids for op in nodes)])
+def _add_nodes(call: Call, batch: WriteSet, validated: WriteSet) -> int:
+    """Add the new nodes to ``validated``, and return the id of the first."""
+    bulk_steps = [op for op in batch.steps if isinstance(op, CreateNodes)]
+    single_steps = [single for single in batch.steps if isinstance(single, NewNode)]
+    numbers = np.concatenate(
+        [_id_array([single.id for single in single_steps]), *(op.ids for op in bulk_steps)]
+    )
     count = len(numbers)
     if not np.array_equal(np.sort(numbers), np.arange(count)):
         raise CypherArgumentError(
             f"The new nodes of an import batch must have the numbers 0 to {count - 1}, each once."
         )
     first: int = call.changes.allocator.nodes(count)
-    for op in nodes:
-        step.create_nodes(op.ids + first, op.labels, op.properties)
-    for one in singles:
-        step.create_node(one.id + first, one.labels, one.properties)
+    for op in bulk_steps:
+        validated.create_nodes(op.ids + first, op.labels, op.properties)
+    for single in single_steps:
+        validated.create_node(single.id + first, single.labels, single.properties)
     return first
 
 
-def _add_relationships(call: Call, given: WriteSet, step: WriteSet) -> int | None:
-    """Add the new relationships to ``step``, and return the first of their consecutive ids."""
-    relationships = [op for op in given.steps if isinstance(op, CreateRelationships)]
-    singles = [one for one in given.steps if isinstance(one, NewRelationship)]
-    if not relationships and not singles:
+def _add_relationships(call: Call, batch: WriteSet, validated: WriteSet) -> int | None:
+    """Add the new relationships to ``validated``, and return the first of their consecutive ids."""
+    bulk_steps = [op for op in batch.steps if isinstance(op, CreateRelationships)]
+    single_steps = [single for single in batch.steps if isinstance(single, NewRelationship)]
+    if not bulk_steps and not single_steps:
         return None
-    ends = [ids for op in relationships for ids in (op.sources, op.targets)]
-    ends.append(_array([node for one in singles for node in (one.source, one.target)]))
+    ends = [ids for op in bulk_steps for ids in (op.sources, op.targets)]
+    ends.append(
+        _id_array([node for single in single_steps for node in (single.source, single.target)])
+    )
     _check_alive(call, np.concatenate(ends))
-    count = len(singles) + sum(len(op.ids) for op in relationships)
+    count = len(single_steps) + sum(len(op.ids) for op in bulk_steps)
     start = first = int(call.changes.allocator.relationships(count))
-    for op in relationships:
+    for op in bulk_steps:
         ids = np.arange(start, start + len(op.ids), dtype=np.int64)
-        step.create_relationships(ids, op.type, op.sources, op.targets, op.properties)
+        validated.create_relationships(ids, op.type, op.sources, op.targets, op.properties)
         start += len(ids)
-    for id, one in enumerate(singles, start):
-        step.create_relationship(id, one.type, one.source, one.target, one.properties)
+    for id, single in enumerate(single_steps, start):
+        validated.create_relationship(
+            id, single.type, single.source, single.target, single.properties
+        )
     return first
 
 
-def _updates(given: WriteSet) -> WriteSet:
-    return WriteSet([step for step in given.steps if not isinstance(step, _CREATIONS)])
+def _without_creations(batch: WriteSet) -> WriteSet:
+    return WriteSet([step for step in batch.steps if not isinstance(step, _CREATIONS)])
 
 
-def _array(numbers: list[int]) -> IntArray:
+def _id_array(numbers: list[int]) -> IntArray:
     return np.array(numbers, dtype=np.int64)
 
 
-def _applied(call: Call, step: WriteSet, first: int) -> Chunk:
+def _apply(call: Call, validated: WriteSet, first: int) -> Chunk:
+    """Apply a write set to the transaction, and return the result row with the id ``first``."""
     call.budget.check()
-    call.changes.apply(step)
+    call.changes.apply(validated)
     return Chunk({"first": Vector.of(Kind.INT, [first])}, 1)
 
 
-def _decoded(procedure: str, data: Any, updates: tuple[type, ...]) -> WriteSet:
+def _decode_batch(procedure: str, data: Any, allowed_updates: tuple[type, ...]) -> WriteSet:
+    """Decode the argument ``rows``, and refuse all but creations and ``allowed_updates``."""
     if not isinstance(data, bytes):
         raise CypherArgumentError(f"{procedure} takes a byte array.")
     try:
-        given = decode(data)
+        batch = decode(data)
     except CorruptionError as error:
         raise CypherArgumentError(f"{procedure} cannot read these rows: {error}") from None
-    fits = all(isinstance(op, updates) for op in _updates(given))
-    if given.capture or given.log_settings or not fits:
-        does = "creates and updates" if updates else "creates"
+    are_allowed = all(isinstance(op, allowed_updates) for op in _without_creations(batch))
+    if batch.capture or batch.log_settings or not are_allowed:
+        does = "creates and updates" if allowed_updates else "creates"
         raise CypherArgumentError(
             f"{procedure} only {does} nodes and relationships, but its input has other operations."
         )
-    return given
+    return batch
 
 
 def _check_alive(call: Call, ids: IntArray) -> None:
@@ -222,6 +248,7 @@ def decoded_column(procedure: str, data: Any) -> Vector:
         reader = ByteReader(data, 0, len(data))
         with suppress(CorruptionError, ValueError):
             count = reader.u32()
+            # The row count is followed by the column's type, and a 0 if it has no nulls.
             if data[4:6] in (bytes([Kind.INT, 0]), bytes([Kind.STRING, 0])) and count:
                 keys = reader.vector(count)
     if keys is None:
@@ -246,10 +273,14 @@ def _find(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
         return
     call.budget.charge(16 * len(keys))
     ids = np.full(len(keys), _NO_NODE, "<i8")
-    for start in range(0, len(keys), _FOUND_ROWS):
+    for start in range(0, len(keys), _KEYS_PER_LOOKUP):
         call.budget.check()
-        rows, found = root.index_lookup_rows(index, [keys.slice(start, start + _FOUND_ROWS)])
-        ids[start + rows] = found
+        rows, node_ids = root.index_lookup_rows(
+            index, [keys.slice(start, start + _KEYS_PER_LOOKUP)]
+        )
+        ids[start + rows] = node_ids
+        # ``rows`` has the index of the key for each node found, so a key that several nodes have
+        # occurs repeatedly.
         ids[start + rows[1:][rows[1:] == rows[:-1]]] = SEVERAL
     yield Chunk({"ids": Vector.objects([ids.tobytes()])}, 1)
 

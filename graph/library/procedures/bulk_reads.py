@@ -1,12 +1,18 @@
-"""``rayft.import.scan`` and ``rayft.import.read``: columnar reads for an import's refresh.
+"""The servers' side of ``rayft import --refresh``: procedures that read the graph in columns.
 
-The first gives the ids of a label's nodes, or the ids and ends of a type's relationships. The
-second gives properties for a column of ids. Each call returns one page: the row count, followed by
-the columns in the encoding of write sets (``write_set_codec.py``).
+A *refresh* compares a whole source with the graph, and then writes only the difference.
 
-A hidden property reads as a missing one, so a refresh first asks ``rayft.import.unreadable``.
-The exceptions are the provenance properties ``PART`` and ``ROWS``, which record what has loaded an
-entity. Reading a hidden one fails, since a load would otherwise take the entity for its own.
+* ``rayft.import.scan`` gives the ids of a label's nodes, or the ids and end nodes of a type's
+  relationships. ``following`` is the id at which the next call must start.
+* ``rayft.import.read`` gives the values of some properties for a column of ids.
+* ``rayft.import.unreadable`` lists the properties that the user's privileges hide. A hidden
+  property reads as a missing one, so a refresh asks for this list first.
+
+``scan`` and ``read`` return one *page*: a byte array with the row count, followed by the columns in
+the encoding of ``write_set_codec.py``. The client reads it with ``decode_page``.
+
+The properties ``PART`` and ``ROWS`` record which sources have loaded an entity. If one of them is
+hidden, ``read`` fails, since the import would otherwise take another source's entity for its own.
 """
 
 from collections.abc import Iterable, Iterator
@@ -40,7 +46,8 @@ def decode_page(page: bytes) -> list[Vector]:
     return columns
 
 
-def _page(call: Call, count: int, columns: Iterable[Vector]) -> Vector:
+def _encode_page(call: Call, count: int, columns: Iterable[Vector]) -> Vector:
+    """Encode columns of ``count`` rows as a page, and return it as a column of one value."""
     out = bytearray(count.to_bytes(4, "little"))
     for column in columns:
         size = len(out)
@@ -51,6 +58,7 @@ def _page(call: Call, count: int, columns: Iterable[Vector]) -> Vector:
 
 
 def _scan(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
+    """Run ``rayft.import.scan`` for the label or type ``name``, from the id ``start`` on."""
     (of_nodes, name, start), root = arguments, call.root
     if type(name) is not str or type(start) is not int or start < 0:
         raise CypherArgumentError(
@@ -60,7 +68,7 @@ def _scan(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     scan = root.scan_nodes if of_nodes else root.scan_relationships
     ids, following = scan(name, start, PAGE_ROWS_MAX)
     columns = (ids,) if of_nodes else (ids, *root.relationship_ends(ids))
-    page = _page(call, len(ids), (Vector.of(Kind.INT, column) for column in columns))
+    page = _encode_page(call, len(ids), (Vector.of(Kind.INT, column) for column in columns))
     yield Chunk({"page": page, "following": Vector.from_values([following])}, 1)
 
 
@@ -75,6 +83,7 @@ def _read(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
         raise CypherArgumentError(
             f"{READ} takes ids that {SCAN} has returned, and a list of property keys."
         )
+    # Shorten the page if the values may be too large to hold at once.
     if any(root.may_be_large(key, of_nodes=of_nodes) for key in keys):
         ids = ids[: root.rows_that_fit(ids, of_nodes=of_nodes)]
     alive = root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)
@@ -83,15 +92,17 @@ def _read(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
         for key in {PART, ROWS}.intersection(keys):
             _check_visible(call, ids[alive], key, of_nodes)
     # Every load asks for these two keys, which most graphs lack. Typed nulls cost next to nothing.
-    unused = {key for key in (PART, ROWS) if key not in stored_root(root).key_names.ids}
+    absent_keys = {key for key in (PART, ROWS) if key not in stored_root(root).key_names.ids}
     nulls = Vector.nulls(Kind.BOOL, len(ids))
-    columns = (nulls if key in unused else read(ids, key) for key in keys)
+    columns = (nulls if key in absent_keys else read(ids, key) for key in keys)
     if not alive.all():  # deleted or hidden entities get nulls
         # Position 0 holds a null, and the nth existing entity has its value at position n.
-        places = alive.cumsum() * alive
+        value_positions = alive.cumsum() * alive
         alive_values = (read(ids[alive], key).to_list() for key in keys)
-        columns = (Vector.from_values([None, *values]).take(places) for values in alive_values)
-    yield Chunk({"page": _page(call, len(ids), columns)}, 1)
+        columns = (
+            Vector.from_values([None, *values]).take(value_positions) for values in alive_values
+        )
+    yield Chunk({"page": _encode_page(call, len(ids), columns)}, 1)
 
 
 def _check_visible(call: Call, ids: IntArray, key: str, of_nodes: bool) -> None:
@@ -118,15 +129,16 @@ def _unreadable(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     if root.restrictions is None:
         return
     rule_of = partial(read_rules(root.restrictions).key, of_nodes=bool(of_nodes))
-    rules = {key: rule for key in keys if (rule := rule_of(key)) is not None}
+    # A key has a rule if it is hidden for some labels or types.
+    unreported_rules = {key: rule for key in keys if (rule := rule_of(key)) is not None}
     scan = root.scan_nodes if of_nodes else root.scan_relationships
-    if rules:
+    if unreported_rules:
         for ids in pages(partial(scan, name)):
-            names = root.label_sets(ids)[1] if of_nodes else [(name,)]
-            for key in list(rules):
+            label_sets = root.label_sets(ids)[1] if of_nodes else [(name,)]
+            for key in list(unreported_rules):
                 call.budget.check()
-                if not all(map(rules[key].allows, names)):
-                    del rules[key]
+                if not all(map(unreported_rules[key].allows, label_sets)):
+                    del unreported_rules[key]
                     yield Chunk({"key": Vector.from_values([key])}, 1)
 
 

@@ -2,6 +2,12 @@
 
 They read committed transactions from the graph's change log (``storage/cdc/change_log.py``). A
 client resumes reading from a *change identifier*, which encodes a position in that log.
+
+The identifier is an opaque text to clients. It holds the *number* of a transaction, the *position*
+of a change within that transaction, and the log's *timeline*, which tells apart different histories
+that use the same numbers. A client takes an identifier from ``db.cdc.current()``, calls
+``db.cdc.query(id)``, and continues from the ``id`` of the last row. The table ``CHANGE_PROCEDURES``
+at the end declares all procedures.
 """
 
 import struct
@@ -31,34 +37,35 @@ INVALID: Final = "Neo.ClientError.ChangeDataCapture.InvalidIdentifier"
 _IDENTIFIER: Final = struct.Struct(">B16sQII")
 _VERSION: Final = 1
 _AFTER_ALL: Final = 2**32 - 1  # the position after the last change of a transaction
-_ROWS: Final = 64
+_ROWS_PER_CHUNK: Final = 64
 
 Row = tuple[Any, ...]
 
 
-def identifier(root: GraphReads, number: int, place: int = _AFTER_ALL) -> str:
+def identifier(root: GraphReads, number: int, position: int = _AFTER_ALL) -> str:
     """Encode a change identifier, the cursor after which a client resumes reading.
 
-    It names change ``place`` of transaction ``number``, and by default that transaction's end.
+    It names change ``position`` of transaction ``number``, and by default that transaction's end.
     """
     database = UUID(root.database).bytes
-    packed = _IDENTIFIER.pack(_VERSION, database, number, place, root.changes.timeline())
+    packed = _IDENTIFIER.pack(_VERSION, database, number, position, root.changes.timeline())
     return urlsafe_b64encode(packed).decode()
 
 
-def _position(root: GraphReads, text: str) -> tuple[int, int]:
+def _decode_identifier(root: GraphReads, text: str) -> tuple[int, int]:
     """Decode a change identifier to (transaction number, position in the transaction).
 
     Raises ``GraphError`` if it is invalid or too old.
     """
     try:
-        version, database, number, place, timeline = _IDENTIFIER.unpack(urlsafe_b64decode(text))
+        version, database, number, position, timeline = _IDENTIFIER.unpack(urlsafe_b64decode(text))
     except ValueError, struct.error:
         raise _invalid(text, "it was not returned by a db.cdc procedure") from None
     changes = root.changes
     if version != _VERSION or database != UUID(root.database).bytes:
         raise _invalid(text, "it belongs to another database")
-    if number < changes.first - 1 or (number == changes.first - 1 and place != _AFTER_ALL):
+    # The oldest valid position is the end of the transaction just before the first kept one.
+    if number < changes.first - 1 or (number == changes.first - 1 and position != _AFTER_ALL):
         raise _invalid(
             text,
             "it is too old: the changes after it are no longer kept, or capturing them was "
@@ -66,7 +73,7 @@ def _position(root: GraphReads, text: str) -> tuple[int, int]:
         )
     if not changes.has(number, timeline):
         raise _invalid(text, "this database does not have the transaction that it names")
-    return number, place
+    return number, position
 
 
 def _invalid(text: str, why: str) -> GraphError:
@@ -97,21 +104,22 @@ def _earliest(root: GraphReads, arguments: Row) -> list[Row]:
     return [(identifier(root, root.changes.first - 1),)]
 
 
-def _metadata(root: GraphReads, name: str, values: list[Any]) -> dict[str, Any]:
-    found = ChangeMetadata.of(values)
+def _metadata_map(root: GraphReads, database_name: str, values: list[Any]) -> dict[str, Any]:
+    """Convert a logged transaction's metadata to the column ``metadata`` of ``db.cdc.query``."""
+    logged = ChangeMetadata.of(values)
     return {
-        "executingUser": found.user,
-        "authenticatedUser": found.user if found.impersonator is None else found.impersonator,
-        "captureMode": found.mode,
+        "executingUser": logged.user,
+        "authenticatedUser": logged.user if logged.impersonator is None else logged.impersonator,
+        "captureMode": logged.mode,
         "connectionType": "bolt",
-        "connectionClient": found.client_address or None,
-        "connectionServer": found.gateway_address or None,
-        "serverId": str(found.server),
+        "connectionClient": logged.client_address or None,
+        "connectionServer": logged.gateway_address or None,
+        "serverId": str(logged.server),
         "databaseId": root.database,
-        "databaseName": name,
-        "txStartTime": found.started.replace(tzinfo=UTC),
-        "txCommitTime": found.committed.replace(tzinfo=UTC),
-        "txMetadata": found.client_metadata,
+        "databaseName": database_name,
+        "txStartTime": logged.started.replace(tzinfo=UTC),
+        "txCommitTime": logged.committed.replace(tzinfo=UTC),
+        "txMetadata": logged.client_metadata,
     }
 
 
@@ -121,30 +129,38 @@ def _query(call: Call, arguments: Row) -> Iterator[Chunk]:
     _check_enabled(root)
     start, selectors = arguments
     check_selectors(selectors)
-    number, place = _position(root, start) if start else (root.changes.next - 1, _AFTER_ALL)
+    number, position = (
+        _decode_identifier(root, start) if start else (root.changes.next - 1, _AFTER_ALL)
+    )
     rows: list[Row] = []
     database = call.budget.caller.database
-    after = number if place == _AFTER_ALL else number - 1
-    for transaction, data in _transactions(root, after):
+    # If the identifier points into the middle of a transaction, read that transaction again, and
+    # skip its changes up to the position.
+    last_read = number if position == _AFTER_ALL else number - 1
+    for transaction, data in _transactions(root, last_read):
         logged = LoggedTransaction(data, root.database)
-        metadata = _metadata(root, database, logged.metadata)
-        whole = metadata["captureMode"] == FULL
-        for seq, event in enumerate(_events(logged, whole)):
-            if (transaction == number and seq <= place) or _is_of_import_checkpoint(event):
+        metadata = _metadata_map(root, database, logged.metadata)
+        has_full_states = metadata["captureMode"] == FULL
+        for seq, event in enumerate(_events(logged, has_full_states)):
+            if (transaction == number and seq <= position) or _is_of_import_checkpoint(event):
                 continue
             if is_selected(selectors, (metadata, event)):
-                name = identifier(root, transaction, seq)
-                rows.append((name, transaction, seq, metadata, event))
-            if len(rows) >= _ROWS:
+                change_id = identifier(root, transaction, seq)
+                rows.append((change_id, transaction, seq, metadata, event))
+            if len(rows) >= _ROWS_PER_CHUNK:
                 call.budget.check()
-                yield chunk_of(_CHANGE, rows)
+                yield chunk_of(_CHANGE_COLUMNS, rows)
                 rows = []
         call.budget.check()
-    yield chunk_of(_CHANGE, rows)
+    yield chunk_of(_CHANGE_COLUMNS, rows)
 
 
 def _is_of_import_checkpoint(event: dict[str, Any]) -> bool:
-    """Whether an event shows only an import's progress. A state may list only what differs."""
+    """Whether an event concerns only a node in which an import records its progress.
+
+    Such events are not reported. In the mode DIFF, the states before and after list only what
+    differs, so the event's own labels are added to theirs.
+    """
     labels = event.get("labels", ())
     return is_bookkeeping(labels, ()) and all(
         is_bookkeeping({*labels, *state["labels"]}, state["properties"])
@@ -153,6 +169,10 @@ def _is_of_import_checkpoint(event: dict[str, Any]) -> bool:
 
 
 def _transactions(root: GraphReads, after: int) -> Iterator[tuple[int, bytes]]:
+    """Yield the number and the bytes of each logged transaction after the number ``after``.
+
+    Transactions below ``old_end`` have date-times without UTC offsets, which are added here.
+    """
     log = root.changes
     rules = dict(log.zone_rules)
     for number, data in log.transactions(after):
@@ -160,6 +180,7 @@ def _transactions(root: GraphReads, after: int) -> Iterator[tuple[int, bytes]]:
 
 
 def _events(logged: LoggedTransaction, whole: bool) -> Iterator[dict[str, Any]]:
+    """Yield the ``event`` maps of a transaction. ``whole`` asks for complete entity states."""
     try:
         yield from logged.events(whole=whole)
     except ConflictError:  # the capture lacks an entity that the transaction has changed
@@ -172,14 +193,15 @@ def _events(logged: LoggedTransaction, whole: bool) -> Iterator[dict[str, Any]]:
 
 
 def _records(call: Call, arguments: Row) -> Iterator[Chunk]:
+    """Run ``rayft.changes.records``: yield each transaction undecoded, for a standby to apply."""
     root = call.root
     _check_enabled(root)
-    number, place = _position(root, arguments[0] or "")
-    if place != _AFTER_ALL:
+    number, position = _decode_identifier(root, arguments[0] or "")
+    if position != _AFTER_ALL:
         raise _invalid(arguments[0], "it names a change in the middle of a transaction")
     for transaction, data in _transactions(root, number):
         call.budget.check()
-        yield chunk_of(_RECORD, [(identifier(root, transaction), data)])
+        yield chunk_of(_RECORD_COLUMNS, [(identifier(root, transaction), data)])
 
 
 def _status(root: GraphReads, arguments: Row) -> list[Row]:
@@ -188,14 +210,14 @@ def _status(root: GraphReads, arguments: Row) -> list[Row]:
 
 
 _ID: Final = (("id", "string"),)
-_CHANGE: Final = (
+_CHANGE_COLUMNS: Final = (
     *_ID,
     ("txId", "integer"),
     ("seq", "integer"),
     ("metadata", "map"),
     ("event", "map"),
 )
-_RECORD: Final = (*_ID, ("record", "any"))
+_RECORD_COLUMNS: Final = (*_ID, ("record", "any"))
 
 CHANGE_PROCEDURES: Procedures = by_name(
     Procedure(
@@ -215,7 +237,7 @@ CHANGE_PROCEDURES: Procedures = by_name(
     Procedure(
         "db.cdc.query",
         (("from", "string"), ("selectors", "list of map")),
-        _CHANGE,
+        _CHANGE_COLUMNS,
         compute=_query,
         defaults=("", ()),
         description="Changes of nodes and relationships behind an identifier, in their order.",
@@ -225,7 +247,7 @@ CHANGE_PROCEDURES: Procedures = by_name(
     Procedure(
         "rayft.changes.records",
         (("from", "string"),),
-        _RECORD,
+        _RECORD_COLUMNS,
         compute=_records,
         description="Transactions behind an identifier, for a database that follows this one.",
         right=Right.ADMINISTER,

@@ -1,16 +1,22 @@
-"""Cached schema statistics per chunk of 4,096 nodes or relationships, for ``graph_schema.py``.
+"""Counts labels, relationship types and property types, with a cache for each storage chunk.
 
-A chunk caches its counts until it is written to (``CellChunk.counts``), and all roots that share
-the chunk share them. So writes pay nothing, and a schema survey recounts only the chunks that have
-changed. Counts that depend on chunks of labels or properties record the *stamps* of those chunks. A
-stamp is a unique object that a write removes from its chunk.
+``graph_schema.py`` adds these counts up for procedures such as ``db.schema.visualization``. It
+calls ``node_counts``, and passes the result to ``relationship_counts``.
 
-The counts of relationships depend on the labels of their end nodes, which may be in any chunk. They
-keep a reference to the node counts from which they were computed, and stay valid until one of those
-nodes changes its labels.
+A *chunk* stores 4,096 nodes or relationships, and an *offset* or *slot* is the position of an
+entity in it. A *group* holds the entities with the same labels (for relationships, the same type
+and the same labels at both ends). A *place* is the index of a group. So a chunk with the nodes
+``(:A), (:B), (:A)`` has the groups ``[("A",), ("B",)]``, the sizes ``[2, 1]`` and the places ``[0,
+1, 0]``.
 
-Within a chunk, an *offset* or *slot* is the position of an entity. A *group* holds the entities
-with the same labels (for relationships, also the same type), and a *place* is the index of a group.
+A chunk keeps its counts in its attribute ``counts``, which every write to the chunk clears. All
+versions of the graph that share the chunk share its counts. So writes pay nothing, and only changed
+chunks are counted again. Counts also become stale when *other* chunks change:
+
+* Labels and properties have chunks of their own. In those, ``counts`` holds a *stamp*, a unique
+  object. Counts record the stamps that they saw, and are stale if a stamp has been replaced.
+* The end nodes of relationships may be in any chunk. Relationship counts keep the node counts from
+  which they were computed, and are stale if one of those nodes has other labels now.
 """
 
 from array import array
@@ -38,7 +44,7 @@ from rayft.graph.storage.cells.sparse_chunks import SparseChunk
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray
 
-_TYPES = {
+_TYPES_BY_TAG = {
     tagged_cells.BOOLEAN: "BOOLEAN",
     tagged_cells.INTEGER: "INTEGER",
     tagged_cells.FLOAT: "FLOAT",
@@ -93,7 +99,7 @@ class ChunkCounts:
         arrays = chunk.arrays()
         codes = arrays.tags.astype(np.int64)
         rows = np.flatnonzero(arrays.tags == tagged_cells.OBJECT)
-        code_of_type = {"": tagged_cells.NULL} | {name: tag for tag, name in _TYPES.items()}
+        code_of_type = {"": tagged_cells.NULL} | {name: tag for tag, name in _TYPES_BY_TAG.items()}
         names = _types_of(heap, arrays.cells[rows])
         codes[rows] = [code_of_type.setdefault(name, len(code_of_type)) for name in names]
         # Encode each (key, group, type) as one integer, count those, and decode them again.
@@ -112,12 +118,14 @@ class ChunkCounts:
             cached_counts: TypeCounts = cached[1]
             return cached_counts
         tags = np.where(self.places >= 0, chunk.arrays[0], tagged_cells.NULL)
+        # Count the (group, type tag) pairs, each encoded as one integer.
         table = np.bincount(np.maximum(self.places, 0).astype(np.int64) * tagged_cells.TAGS + tags)
         type_counts: TypeCounts = Counter()
         for cell in np.flatnonzero(table).tolist():
             place, tag = divmod(cell, tagged_cells.TAGS)
-            if tag in _TYPES:
-                type_counts[place, _TYPES[tag]] = table.item(cell)
+            if tag in _TYPES_BY_TAG:
+                type_counts[place, _TYPES_BY_TAG[tag]] = table.item(cell)
+        # The tag OBJECT covers many types, so those values must be looked at.
         offsets = np.flatnonzero(tags == tagged_cells.OBJECT)
         if len(offsets):
             names = _types_of(column.heap, chunk.arrays[1][offsets])
@@ -127,6 +135,7 @@ class ChunkCounts:
 
 
 def _types_of(heap: Heap, numbers: IntArray) -> Iterator[str]:
+    """Yield the type name of each value that a column's heap stores under these numbers."""
     for values in peeked(heap, numbers):
         yield from [type_of([0.0] if type(value) is array else value) for value in values]
 
@@ -139,14 +148,16 @@ def _stamp(chunk: CellChunk | SparseChunk) -> Hashable:
     return stamp
 
 
-def _pack_stamp(root: Root, number: int) -> bytes:
+def _pack_hash(root: Root, number: int) -> bytes:
+    """Identify the nodes of a *pack*, a chunk that holds the survivors of nearly empty ones."""
     pack = root.alive.packing.packs.get(number)
     return b"" if pack is None else block_name(pack.ids.data)
 
 
-def _counted(
+def _build_counts(
     number: int, offsets: IntArray, places: IntArray, groups: Sequence[Any], basis: Any
 ) -> ChunkCounts:
+    """Build the counts of a chunk, given the offset and the group index of each entity."""
     all_places = np.full(CHUNK_IDS, -1, dtype=np.int16)
     all_places[offsets] = places
     return ChunkCounts(number, groups, np.bincount(places).tolist(), all_places, basis)
@@ -172,8 +183,8 @@ def node_counts(root: Root, budget: Budget) -> dict[int, ChunkCounts]:
             # Renumber the label sets in the order of their first node.
             order = np.argsort(np.unique(places, return_index=True)[1])
             groups = [sets[place] for place in order.tolist()]
-            counts = _counted(number, offsets, np.argsort(order)[places], groups, basis)
-            chunk.counts = counts = replace(counts, pack=_pack_stamp(root, number))
+            counts = _build_counts(number, offsets, np.argsort(order)[places], groups, basis)
+            chunk.counts = counts = replace(counts, pack=_pack_hash(root, number))
         counts_by_chunk[number] = counts
     return counts_by_chunk
 
@@ -190,7 +201,7 @@ def relationship_counts(
         chunk = root.table.chunks[number]
         counts = chunk.counts
         if counts is not None and id(counts.basis) not in validity:
-            validity[id(counts.basis)] = counts.basis, _labels_are_kept(counts.basis, nodes)
+            validity[id(counts.basis)] = counts.basis, _labels_are_unchanged(counts.basis, nodes)
         if counts is not None and validity[id(counts.basis)][1]:
             counts = replace(counts, basis=nodes)
         else:
@@ -204,7 +215,7 @@ def relationship_counts(
         yield counts
 
 
-def _labels_are_kept(before: dict[int, ChunkCounts], now: dict[int, ChunkCounts]) -> bool:
+def _labels_are_unchanged(before: dict[int, ChunkCounts], now: dict[int, ChunkCounts]) -> bool:
     """Whether every node that exists in both states has the same labels in both."""
     old_packs, new_packs = ({c.pack for c in side.values() if c.pack} for side in (before, now))
     if old_packs != new_packs:  # nodes have moved to other slots
@@ -255,4 +266,4 @@ def _count_relationships(
         pair, type_number = divmod(code, len(root.type_names))
         source, target = divmod(pair, width)
         groups.append((root.type_name(type_number), labels.sets[source], labels.sets[target]))
-    return _counted(number, offsets, places, groups, basis)
+    return _build_counts(number, offsets, places, groups, basis)

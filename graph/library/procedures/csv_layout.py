@@ -3,6 +3,9 @@
 Neither is an error, but the query then finds null in every column. Both are detected from the first
 lines. The delimiter is suspect if most lines contain another delimiter equally often. The first
 line looks like a title if it has fewer fields than the table below it.
+
+``load_csv.py`` calls ``layout_notifications`` with the first batch of lines. For example, the lines
+``a;b`` and ``1;2``, split at commas, give the advice to add ``FIELDTERMINATOR ';'``.
 """
 
 from collections import Counter
@@ -12,23 +15,26 @@ from typing import Final
 from rayft.graph.notifications import Notification
 
 DELIMITERS: Final = (",", ";", "\t", "|")
-_LINES: Final = 30
+_SAMPLED_LINES: Final = 30
 
 
 def layout_notifications(
     name: str, lines: list[list[str]], delimiter: str, *, headers: bool
 ) -> Iterator[Notification]:
     """Yield warnings about a file whose first lines were split at ``delimiter``."""
-    lines = lines[:_LINES]
+    lines = lines[:_SAMPLED_LINES]
     texts = [delimiter.join(line) for line in lines]
-    for other in DELIMITERS:
-        usual = _usual([text.count(other) for text in texts])
-        if other == delimiter or not usual:
+    for candidate in DELIMITERS:
+        usual_count = _majority_count([text.count(candidate) for text in texts])
+        if candidate == delimiter or not usual_count:
             continue
-        first = next(at for at, text in enumerate(texts) if text.count(other) == usual)
-        if len(lines[first]) == 1:
-            yield _warning("CsvDelimiter", f"{name!r} {delimiter_advice(other)}.")
-            lines = [text.split(other) for text in texts]
+        first_typical = next(
+            at for at, text in enumerate(texts) if text.count(candidate) == usual_count
+        )
+        # The present delimiter has not split that line at all, so the candidate fits better.
+        if len(lines[first_typical]) == 1:
+            yield _warning("CsvDelimiter", f"{name!r} {delimiter_advice(candidate)}.")
+            lines = [text.split(candidate) for text in texts]
             break
     if _has_title(lines):
         taken = "the names of the columns" if headers else "a row"
@@ -48,7 +54,7 @@ def delimiter_advice(delimiter: str) -> str:
     )
 
 
-def _usual(counts: list[int]) -> int:
+def _majority_count(counts: list[int]) -> int:
     """Return the count that more than half of the lines have; 0 if there is none."""
     count, times = Counter(counts).most_common(1)[0]
     return count if 2 * times > len(counts) else 0
@@ -57,7 +63,7 @@ def _usual(counts: list[int]) -> int:
 def _has_title(lines: list[list[str]]) -> bool:
     """Whether a CSV file's first line is a title, padded with empty fields or not."""
     first, *others = lines
-    width = _usual([len(line) for line in others]) if others else 0
+    width = _majority_count([len(line) for line in others]) if others else 0
     has_one_cell = bool(first[0]) and not any(first[1:])
     is_above_table = any(len(line) == width and all(line[1:]) for line in others)
     return has_one_cell and is_above_table and width > min(len(first), 2)

@@ -31,30 +31,31 @@ def query_texts(name: str, entity: str, call: Call, arguments: tuple[Any, ...]) 
     options = arguments[2] or {}
     if query is None:
         raise call_failed(name, "'queryString' must not be null")
-    skip = _number(name, options, "skip") or 0
-    limit = _number(name, options, "limit")
+    skip = _count_option(name, options, "skip") or 0
+    limit = _count_option(name, options, "limit")
     analyzer = options.get("analyzer")
     if analyzer is not None and not (isinstance(analyzer, str) and analyzer in ANALYZERS):
         raise call_failed(name, f"Could not create fulltext analyzer: {analyzer}")
     stop = None if limit is None else skip + limit
-    at = 0
+    hits_before = 0
     try:
         check = call.budget.check
         announce = call.budget.before_long_step
-        for found in find_texts(
+        for page in find_texts(
             call.root, index.info, query, check, analyzer, stop, before_long_step=announce
         ):
-            first = max(skip - at, 0)
-            last = None if stop is None else stop - at
-            yield hits_chunk(entity, found.numbers[first:last], found.scores[first:last])
-            at += len(found.numbers)
-            if stop is not None and at >= stop:
+            # Cut the hits between ``skip`` and ``stop`` out of this page.
+            first = max(skip - hits_before, 0)
+            last = None if stop is None else stop - hits_before
+            yield hits_chunk(entity, page.numbers[first:last], page.scores[first:last])
+            hits_before += len(page.numbers)
+            if stop is not None and hits_before >= stop:
                 return
     except CypherArgumentError as error:
         raise call_failed(name, error.message) from None
 
 
-def _query(entity: str) -> Procedure:
+def _query_procedure(entity: str) -> Procedure:
     name = "db.index.fulltext.query" + ("Nodes" if entity == NODE else "Relationships")
     return Procedure(
         name,
@@ -66,7 +67,7 @@ def _query(entity: str) -> Procedure:
     )
 
 
-def _number(procedure: str, options: dict[str, Any], name: str) -> int | None:
+def _count_option(procedure: str, options: dict[str, Any], name: str) -> int | None:
     value = options.get(name)
     if value is None:
         return None
@@ -83,8 +84,8 @@ def _analyzers(root: GraphReads, arguments: tuple[Any, ...]) -> list[tuple[Any, 
 
 
 FULLTEXT_PROCEDURES: Procedures = by_name(
-    _query(NODE),
-    _query(RELATIONSHIP),
+    _query_procedure(NODE),
+    _query_procedure(RELATIONSHIP),
     Procedure(
         "db.index.fulltext.listAvailableAnalyzers",
         (),

@@ -4,6 +4,11 @@ Browsers and query-generating tools request this schema (``procedures/schema_pro
 survey adds up the counters that the chunks of nodes and relationships keep (``chunk_counts.py``).
 Both privileges and counters are per label, type and key, so the result for a restricted user is
 obtained by filtering the counters.
+
+The entry point is ``survey``. Its result lists *groups*: all nodes with exactly the same labels
+form one, and so do all relationships of one type. For ``(:A {x: 1})-[:R]->(:B)``, ``nodes`` has the
+groups of ``("A",)`` and ``("B",)``, and ``connections`` has the key ``("R", 0, 1)``. If privileges
+depend on values, the counters are of no use, and the visible entities are scanned.
 """
 
 from collections import Counter
@@ -52,9 +57,10 @@ class Survey:
         self._root = root
         self._budget = budget
         self._properties = properties
+        # The user's read privileges, if they depend only on labels, types and keys; else None.
         self._rules = rules_by_names(root)
-        self._is_scanned = root.restrictions is not None and self._rules is None
-        self.nodes = list(self._groups(of_nodes=True).values())
+        self._must_scan = root.restrictions is not None and self._rules is None
+        self.nodes = list(self._count_groups(of_nodes=True).values())
         # Relationships whose end nodes are deleted can add groups to ``nodes``, so count them now.
         if root.dangling:
             _ = self.connections
@@ -64,19 +70,19 @@ class Survey:
         """The node statistics for each label in use, in the order of the catalog."""
         used = {label for group in self.nodes if group.count for label in group.labels}
         order = sorted(used, key=self._root.label_names.ids.__getitem__)
-        found = {label: SchemaGroup((label,)) for label in order}
+        by_label = {label: SchemaGroup((label,)) for label in order}
         for group in self.nodes:
             if group.count:
                 for label in group.labels:
-                    found[label].add(group)
-        return found
+                    by_label[label].add(group)
+        return by_label
 
     @cached_property
     def relationships(self) -> dict[str, SchemaGroup]:
         """The relationship statistics for each type, in the order of the catalog."""
-        found = self._groups(of_nodes=False, with_ends=False)
-        order = sorted((name for (name,) in found), key=self._root.type_names.ids.__getitem__)
-        return {name: found[name,] for name in order}
+        by_type = self._count_groups(of_nodes=False, with_ends=False)
+        order = sorted((name for (name,) in by_type), key=self._root.type_names.ids.__getitem__)
+        return {name: by_type[name,] for name in order}
 
     @cached_property
     def connections(self) -> dict[tuple[str, int, int], SchemaGroup]:
@@ -84,20 +90,26 @@ class Survey:
 
         The two groups are indexes into ``nodes``.
         """
-        places = {group.labels: place for place, group in enumerate(self.nodes)}
-        numbers = self._root.type_names.ids
-        found = []
-        for (name, *ends), group in self._groups(of_nodes=False).items():
+        index_of_labels = {group.labels: place for place, group in enumerate(self.nodes)}
+        type_numbers = self._root.type_names.ids
+        entries = []
+        for (name, *ends), group in self._count_groups(of_nodes=False).items():
             for labels in ends:
                 # The transaction has deleted this end node, but not yet the relationship.
-                if labels not in places:
-                    places[labels] = len(self.nodes)
+                if labels not in index_of_labels:
+                    index_of_labels[labels] = len(self.nodes)
                     self.nodes.append(SchemaGroup(labels))
             group.labels = (name,)
-            found.append((numbers[name], (name, places[ends[0]], places[ends[1]]), group))
-        return {key: group for _, key, group in sorted(found)}
+            entries.append(
+                (
+                    type_numbers[name],
+                    (name, index_of_labels[ends[0]], index_of_labels[ends[1]]),
+                    group,
+                )
+            )
+        return {key: group for _, key, group in sorted(entries)}
 
-    def _groups(self, *, of_nodes: bool, with_ends: bool = True) -> dict[Any, SchemaGroup]:
+    def _count_groups(self, *, of_nodes: bool, with_ends: bool = True) -> dict[Any, SchemaGroup]:
         """Count the visible entities by group.
 
         Nodes are grouped by their labels. Relationships are grouped by (type, source labels, target
@@ -106,35 +118,40 @@ class Survey:
         root = self._root
         budget = self._budget
         rules = self._rules
-        length = None if with_ends else 1
-        if self._is_scanned:
-            known = _only_types(root, budget, of_nodes) if self._properties else None
-            return _scanned(root, budget, of_nodes, known, length)
-        whole = stored_root(root)
-        found = dict[Any, SchemaGroup]()
-        counts = node_counts(whole, budget)
-        columns = whole.node_columns if of_nodes else whole.relationship_columns
-        is_shown = None if rules is None else _name_test(rules, of_nodes)
-        keys = whole.key_names.names
-        hidden = SchemaGroup(())
-        for chunk in counts.values() if of_nodes else relationship_counts(whole, counts, budget):
+        key_length = None if with_ends else 1
+        if self._must_scan:
+            uniform_types = _uniform_types(root, budget, of_nodes) if self._properties else None
+            return _count_by_scan(root, budget, of_nodes, uniform_types, key_length)
+        unrestricted = stored_root(root)
+        groups_by_key = dict[Any, SchemaGroup]()
+        counts = node_counts(unrestricted, budget)
+        columns = unrestricted.node_columns if of_nodes else unrestricted.relationship_columns
+        is_shown = None if rules is None else _visibility_test(rules, of_nodes)
+        key_names = unrestricted.key_names.names
+        # Groups that the user may not see are counted into this one, which is not returned.
+        discarded = SchemaGroup(())
+        for chunk in (
+            counts.values() if of_nodes else relationship_counts(unrestricted, counts, budget)
+        ):
             budget.check()
             groups = [
-                _group(found, name[:length]) if is_shown is None or is_shown(name) else hidden
+                _get_or_add_group(groups_by_key, name[:key_length])
+                if is_shown is None or is_shown(name)
+                else discarded
                 for name in chunk.groups
             ]
             for group, size in zip(groups, chunk.sizes, strict=True):
                 group.count += size
             if self._properties:
-                for number, place, name, count in chunk.types(columns):
-                    key = keys[number]
-                    held = groups[place].properties
-                    types = held.get(key) or held.setdefault(key, Counter())
+                for key_number, group_index, name, count in chunk.types(columns):
+                    key = key_names[key_number]
+                    types_by_key = groups[group_index].properties
+                    types = types_by_key.get(key) or types_by_key.setdefault(key, Counter())
                     types[name] = types.get(name, 0) + count
         if rules is not None and rules.hides_keys[of_nodes]:
-            for name, group in found.items():
+            for name, group in groups_by_key.items():
                 _remove_hidden_keys(group, name if of_nodes else name[:1], rules, of_nodes)
-        return found
+        return groups_by_key
 
 
 def survey(root: GraphReads, budget: Budget, *, properties: bool = True) -> Survey:
@@ -147,11 +164,11 @@ def survey(root: GraphReads, budget: Budget, *, properties: bool = True) -> Surv
     return Survey(root, budget, properties)
 
 
-def _group(groups: dict[Any, SchemaGroup], name: Any) -> SchemaGroup:
+def _get_or_add_group(groups: dict[Any, SchemaGroup], name: Any) -> SchemaGroup:
     return groups.get(name) or groups.setdefault(name, SchemaGroup(name))
 
 
-def _name_test(rules: ReadRules, of_nodes: bool) -> Callable[[Any], bool]:
+def _visibility_test(rules: ReadRules, of_nodes: bool) -> Callable[[Any], bool]:
     """Build a predicate that says whether a user may see a group, by its labels and type."""
     shows_nodes = cache(rules.nodes.allows)
     shows_type = cache(rules.relationships.allows)
@@ -166,7 +183,7 @@ def _remove_hidden_keys(group: SchemaGroup, names: Any, rules: ReadRules, of_nod
             del group.properties[key]
 
 
-def _only_types(root: GraphReads, budget: Budget, of_nodes: bool) -> dict[str, str]:
+def _uniform_types(root: GraphReads, budget: Budget, of_nodes: bool) -> dict[str, str]:
     """Map the keys whose values all have one type, hidden ones included, to that type."""
     whole = Survey(stored_root(root), budget, properties=True)
     total = SchemaGroup(())
@@ -175,47 +192,56 @@ def _only_types(root: GraphReads, budget: Budget, of_nodes: bool) -> dict[str, s
     return {key: next(iter(types)) for key, types in total.properties.items() if len(types) == 1}
 
 
-def _scanned(
+def _count_by_scan(
     root: GraphReads,
     budget: Budget,
     of_nodes: bool,
-    only_types: dict[str, str] | None,
-    length: int | None,
+    uniform_types: dict[str, str] | None,
+    key_length: int | None,
 ) -> dict[Any, SchemaGroup]:
     """Count by scanning a restricted view for which the cached counts cannot be used.
 
     Such a view hides entities by their values, or shows its transaction's own writes. Properties
-    are counted if ``only_types`` is given, and the values of its keys are not read. Each group's
-    key is truncated to ``length`` elements.
+    are counted if ``uniform_types`` is given, and the values of its keys are not read. Each group's
+    key is truncated to ``key_length`` elements.
     """
-    found: dict[Any, SchemaGroup] = {}
+    groups_by_key: dict[Any, SchemaGroup] = {}
     read = root.node_property if of_nodes else root.relationship_property
     for ids in pages(partial(root.scan_nodes if of_nodes else root.scan_relationships, None)):
         budget.check()
-        places, names = root.label_sets(ids) if of_nodes else _connections(root, ids)
-        names = [name[:length] for name in names]
-        _, first, sizes = np.unique(places, return_index=True, return_counts=True)
-        for place in np.argsort(first).tolist():
-            _group(found, names[place]).count += sizes.item(place)
-        if only_types is None:
+        group_indexes, group_keys = root.label_sets(ids) if of_nodes else _connections(root, ids)
+        group_keys = [name[:key_length] for name in group_keys]
+        _, first, sizes = np.unique(group_indexes, return_index=True, return_counts=True)
+        for group_index in np.argsort(first).tolist():
+            _get_or_add_group(groups_by_key, group_keys[group_index]).count += sizes.item(
+                group_index
+            )
+        if uniform_types is None:
             continue
         for key, rows in root.keys_held(ids, of_nodes=of_nodes):
             budget.check()
-            if key in only_types:
-                holders = np.bincount(places[rows]).tolist()
-                counts = {(place, only_types[key]): n for place, n in enumerate(holders) if n}
+            if key in uniform_types:
+                holders = np.bincount(group_indexes[rows]).tolist()
+                counts = {
+                    (group_index, uniform_types[key]): n
+                    for group_index, n in enumerate(holders)
+                    if n
+                }
             else:
                 types = map(type_of, read(ids[rows], key).to_list())
-                counts = Counter(zip(places[rows].tolist(), types, strict=True))
-            for (place, name), count in counts.items():
-                found[names[place]].properties.setdefault(key, Counter())[name] += count
-    return found
+                counts = Counter(zip(group_indexes[rows].tolist(), types, strict=True))
+            for (group_index, name), count in counts.items():
+                groups_by_key[group_keys[group_index]].properties.setdefault(key, Counter())[
+                    name
+                ] += count
+    return groups_by_key
 
 
 def _connections(root: GraphReads, ids: IntArray) -> tuple[IntArray, list[Any]]:
     """Return each relationship's group index, and the groups: (type, labels, labels)."""
     ends, sets = root.label_sets(np.concatenate(root.relationship_ends(ids)))
     width = len(sets)
+    # Encode each (type, source labels, target labels) as one integer, to find the distinct ones.
     codes = (root.relationship_types(ids) * width + ends[: len(ids)]) * width + ends[len(ids) :]
     codes, places = np.unique(codes, return_inverse=True)
     return places, [

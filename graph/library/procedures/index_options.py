@@ -1,4 +1,9 @@
-"""Validates the OPTIONS of vector and full-text indexes, with Neo4j's defaults and errors."""
+"""Validates the OPTIONS of vector and full-text indexes, with Neo4j's defaults and errors.
+
+``schema_commands.py`` calls ``index_options`` for a statement such as ``CREATE VECTOR INDEX ...
+OPTIONS {indexConfig: {`vector.dimensions`: 384}}``. The table ``_SETTINGS`` at the end lists all
+settings.
+"""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -41,13 +46,13 @@ def index_options(kind: str, options: Any) -> Options:
         )
     config = given.get("indexConfig", {})
     if not isinstance(config, dict):
-        raise _wrong(kind, config, "a map from String to Strings, Integers and Booleans")
+        raise _wrong_type(kind, config, "a map from String to Strings, Integers and Booleans")
     if kind == VECTOR:
         config = _older_names(config)
     elif not all(isinstance(value, str | bool) for value in config.values()):
         wanted = "a map from String to Strings and Booleans"
         raise GraphError(
-            _wrong(kind, config, wanted).message, code=_ARGUMENTS, diagnostics=gql.WRONG_TYPE
+            _wrong_type(kind, config, wanted).message, code=_ARGUMENTS, diagnostics=gql.WRONG_TYPE
         )
     known = _SETTINGS[kind]
     for name in config:
@@ -57,12 +62,12 @@ def index_options(kind: str, options: Any) -> Options:
                 f"unrecognized setting. Supported: [{', '.join(known)}]",
                 kind,
             )
-    found: list[tuple[str, str | int | bool]] = []
+    settings: list[tuple[str, str | int | bool]] = []
     for name, (default, read) in known.items():
         value = read(kind, name, config[name]) if name in config else default
         if value is not None:
-            found.append((name, value))
-    return tuple(found)
+            settings.append((name, value))
+    return tuple(settings)
 
 
 Value = str | int | bool
@@ -75,19 +80,19 @@ def _older_names(config: dict[str, Any]) -> dict[str, Any]:
     ``scalar`` and ``binary`` select the same quantization. The expansion factor is ignored, because
     a search derives the number of candidates to score from the quantization error.
     """
-    found = dict(config)
-    factor = found.pop(_EXPANSION, 1)
+    translated = dict(config)
+    factor = translated.pop(_EXPANSION, 1)
     if type(factor) not in (int, float) or factor < 1:
-        raise _wrong(VECTOR, _EXPANSION, "a number of at least 1")
-    if _QUANTIZATION in found:
-        quantization = str(found.pop(_QUANTIZATION)).lower()
+        raise _wrong_type(VECTOR, _EXPANSION, "a number of at least 1")
+    if _QUANTIZATION in translated:
+        quantization = str(translated.pop(_QUANTIZATION)).lower()
         if quantization not in ("none", "scalar", "binary"):
             raise _refused(
                 f"'{quantization}' is an unsupported '{_QUANTIZATION}'. "
                 "Supported: [none, scalar, binary]"
             )
-        found["vector.quantization.enabled"] = quantization != "none"
-    return found
+        translated["vector.quantization.enabled"] = quantization != "none"
+    return translated
 
 
 def _refused(
@@ -99,7 +104,7 @@ def _refused(
     return GraphError(text, code=_ARGUMENTS, diagnostics=diagnostics)
 
 
-def _wrong(kind: str, value: Any, wanted: str) -> GraphError:
+def _wrong_type(kind: str, value: Any, wanted: str) -> GraphError:
     return _refused(
         f"Could not create {kind} index with specified index config '{value}'. Expected {wanted}.",
         kind,
@@ -110,7 +115,7 @@ def _wrong(kind: str, value: Any, wanted: str) -> GraphError:
 def _integer(low: int, high: int) -> _Read:
     def read(kind: str, name: str, value: Any) -> int:
         if type(value) is not int and value is not None:
-            raise _wrong(kind, name, "an Integer")
+            raise _wrong_type(kind, name, "an Integer")
         if value is None or not low <= value <= high:
             raise _refused(
                 f"'{name}' must be between {low} and {high} inclusively",
@@ -123,13 +128,13 @@ def _integer(low: int, high: int) -> _Read:
 
 def _boolean(kind: str, name: str, value: Any) -> bool:
     if type(value) is not bool:
-        raise _wrong(kind, name, "a Boolean")
+        raise _wrong_type(kind, name, "a Boolean")
     return value
 
 
 def _similarity(kind: str, name: str, value: Any) -> str:
     if not isinstance(value, str):
-        raise _wrong(kind, name, "a String")
+        raise _wrong_type(kind, name, "a String")
     if value.upper() not in (COSINE, EUCLIDEAN):
         raise _refused(f"'{value}' is an unsupported '{name}'. Supported: [{COSINE}, {EUCLIDEAN}]")
     return value.upper()
@@ -137,7 +142,7 @@ def _similarity(kind: str, name: str, value: Any) -> str:
 
 def _analyzer(kind: str, name: str, value: Any) -> str:
     if not isinstance(value, str):
-        raise _wrong(kind, name, "a String")
+        raise _wrong_type(kind, name, "a String")
     if value not in ANALYZERS:
         raise CypherArgumentError(
             f"No such full-text analyzer: '{value}'. There are {', '.join(sorted(ANALYZERS))}.",

@@ -12,6 +12,11 @@ unknown entities only if that is less work. So an import into an empty label pay
 An entity's *identity* is the values of its key properties and, for a relationship, the end nodes
 that its ``KeyRule`` names (0 is the start, 1 the end). *Bounds* describe ranges of ids in one flat
 list: ``(10, 20, 35, 40)`` means the ids 10 to 19 and 35 to 39.
+
+The entry point is ``KeyCheck.enforce``, which ``rayft.import.merge`` calls before it writes a
+batch. For example, an import finds no ``(:User {id: 7})`` and sends a batch that creates it. If
+another client has created that node meanwhile, the batch fails with ``OUTDATED``, and the import
+looks its rows up again.
 """
 
 import re
@@ -43,7 +48,7 @@ _EXPANDED_ROWS: Final = 1 << 18  # tuning only; tests vary it from 1 to 16
 _INDEXED_KEYS_MAX: Final = 5
 _DIRECTIONS: Final = ("out", "in")  # of a relationship, seen from its start and from its end
 _WHOLE_NUMBER: Final = re.compile(r"0|-?[1-9][0-9]{0,18}")
-_MIXER: Final = 0x1E3779B97F4A7C15
+_HASH_MULTIPLIER: Final = 0x1E3779B97F4A7C15
 
 _Id = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
 
@@ -90,13 +95,14 @@ class KeyCheck(msgspec.Struct, frozen=True):
         root = call.root
         is_there = root.has_node if self.of_nodes else root.relationship_entry
         read = root.node_properties if self.of_nodes else root.relationship_properties
+        # The records of which sources have loaded these entities must be as the import read them.
         for id, *stored in self.listed:
             if not is_there(id) or [*map(read(id).get, (PART, ROWS))] != stored:
                 raise outdated()
         bounds = np.array(self.known_bounds, np.int64)
         for rule in self.rules:
             if steps := [step for step in batch if self._creates(step, rule.name)]:
-                _Search(call, rule, self.of_nodes, bounds, steps).enforce()
+                _DuplicateSearch(call, rule, self.of_nodes, bounds, steps).enforce()
 
     def _creates(self, step: object, name: str) -> bool:
         """Whether a step creates entities that were looked up by this label or type."""
@@ -105,7 +111,7 @@ class KeyCheck(msgspec.Struct, frozen=True):
         return isinstance(step, CreateRelationships) and step.type == name
 
 
-class _Search:
+class _DuplicateSearch:
     """The search for conflicting duplicates of the new entities of one label or type."""
 
     def __init__(
@@ -114,63 +120,67 @@ class _Search:
         self._call = call
         self._rule = rule
         self._of_nodes = of_nodes
-        self._bounds = bounds
+        self._known_bounds = bounds
         self._steps = steps
 
     def enforce(self) -> None:
+        """Raise the error ``OUTDATED`` if an unknown entity has the identity of a new one."""
         if not (self._rule.ends or self._rule.keys):
-            if any(len(ids) for ids in self._scanned()):
+            if any(len(ids) for ids in self._scan_unknown()):
                 raise outdated()
             return
-        for ids in self._nodes() if self._of_nodes else self._relationships():
-            if len(ids) and not self._wanted.isdisjoint(self._stored_identities(ids)):
+        for ids in self._candidate_nodes() if self._of_nodes else self._candidate_relationships():
+            if len(ids) and not self._new_identities.isdisjoint(self._stored_identities(ids)):
                 raise outdated()
 
     @cached_property
-    def _ends(self) -> list[IntArray]:
+    def _new_ends(self) -> list[IntArray]:
         """The start and the end nodes of the new relationships."""
         ends = [] if self._of_nodes else [(step.sources, step.targets) for step in self._steps]
         return [np.concatenate(side) for side in zip(*ends, strict=True)]
 
     @cached_property
-    def _columns(self) -> list[Vector]:
+    def _new_keys(self) -> list[Vector]:
         """The keys of the new entities."""
         return [
             Vector.concat([_column(step, key) for step in self._steps]) for key in self._rule.keys
         ]
 
     @cached_property
-    def _wanted(self) -> set[Hashable]:
+    def _new_identities(self) -> set[Hashable]:
         """The identities of the new entities."""
-        ends = [] if self._of_nodes else [self._ends[end] for end in self._rule.ends]
-        wanted = set(_identities(ends, self._columns))
+        ends = [] if self._of_nodes else [self._new_ends[end] for end in self._rule.ends]
+        wanted = set(_identities(ends, self._new_keys))
         # A node without any of the keys belongs to another table of the same label.
-        wanted.discard((_as_key(None),) * len(self._columns))
+        wanted.discard((_as_key(None),) * len(self._new_keys))
         return wanted
 
-    def _nodes(self) -> Iterator[IntArray]:
+    def _candidate_nodes(self) -> Iterator[IntArray]:
         """Yield pages of unknown nodes, among which are all conflicting duplicates."""
         keys = self._rule.keys
         index = self._call.root.find_index(self._rule.name, keys)
-        for ids in filter(len, self._scanned()):
+        # The scan also shows whether there is any unknown node. If not, the index is not read.
+        for ids in filter(len, self._scan_unknown()):
             if index is not None and len(keys) <= _INDEXED_KEYS_MAX:
-                yield from self._indexed(index)
+                yield from self._look_up_in_index(index)
                 return
             if self._may_have_first_key(ids):
                 yield ids
 
-    def _indexed(self, index: IndexInfo) -> Iterator[IntArray]:
+    def _look_up_in_index(self, index: IndexInfo) -> Iterator[IntArray]:
         """Look the new keys up in an index, and yield the unknown nodes that have them.
 
         Since 7 and "7" are the same key, each combination of these forms is looked up. The first
         column needs only one form if the index holds values of no other type.
         """
-        first, *others = self._columns
+        first, *others = self._new_keys
         rank = {Kind.INT: rank_of(0), Kind.STRING: rank_of("")}.get(first.kind)
         has_one_type = index_ranks(self._call, index) <= {rank}
-        for columns in product([first] if has_one_type else _forms(first), *map(_forms, others)):
+        for columns in product(
+            [first] if has_one_type else _key_forms(first), *map(_key_forms, others)
+        ):
             self._call.budget.check()
-            yield self._unknown(self._call.root.index_lookup_rows(index, columns)[1])
+            yield self._only_unknown(self._call.root.index_lookup_rows(index, columns)[1])
 
     def _may_have_first_key(self, ids: IntArray) -> bool:
         """A quick test: False if none of these nodes can match a new one in the first key."""
@@ -180,48 +190,52 @@ class _Search:
 
     @cached_property
     def _first_keys(self) -> set[Hashable]:
-        values = (value for form in _forms(self._columns[0]) for value in form.to_list())
+        """The new nodes' values of the first key, each as a number and as a text."""
+        values = (value for form in _key_forms(self._new_keys[0]) for value in form.to_list())
         return {value for value in values if value is None or type(value) in (int, float, str)}
 
-    def _relationships(self) -> Iterator[IntArray]:
+    def _candidate_relationships(self) -> Iterator[IntArray]:
         """Yield pages of the unknown relationships that have the ends of a new one."""
         sides = self._rule.ends
         codes = None
-        for ids in self._attached():
+        for ids in self._adjacent_relationships():
             if sides and len(ids):
                 if codes is None:
-                    codes = np.sort(end_codes(self._ends, sides))
+                    codes = np.sort(end_codes(self._new_ends, sides))
                 stored = end_codes(self._call.root.relationship_ends(ids), sides)
                 ids = ids[codes.searchsorted(stored) < codes.searchsorted(stored, "right")]
             yield ids
 
-    def _attached(self) -> Iterator[IntArray]:
+    def _adjacent_relationships(self) -> Iterator[IntArray]:
         """Yield at least the unknown relationships at one end of each new one."""
         root = self._call.root
         sides = self._rule.ends
         types = (self._rule.name,)
-        unknown_count = root.next_relationship_id - int(np.diff(self._bounds)[::2].sum())
-        if not sides or unknown_count <= len(self._ends[0]):
-            yield from self._scanned()
+        unknown_count = root.next_relationship_id - int(np.diff(self._known_bounds)[::2].sum())
+        if not sides or unknown_count <= len(self._new_ends[0]):
+            yield from self._scan_unknown()
             return
         # Expand each new relationship from the end with the lower degree, unless a scan reads less.
-        degrees = [root.degree_bounds(self._ends[side], _DIRECTIONS[side], types) for side in sides]
+        degrees = [
+            root.degree_bounds(self._new_ends[side], _DIRECTIONS[side], types) for side in sides
+        ]
         choices = np.argmin(degrees, axis=0)
         searches = []
         for choice, side in enumerate(sides):
-            nodes = distinct(self._ends[side][(choices == choice) & (degrees[choice] > 0)])
+            nodes = distinct(self._new_ends[side][(choices == choice) & (degrees[choice] > 0)])
             direction = _DIRECTIONS[side]
             searches.append((nodes, direction, root.degree_bounds(nodes, direction, types)))
         if unknown_count < sum(int(counts.sum()) for *_, counts in searches):
-            yield from self._scanned()
+            yield from self._scan_unknown()
             return
         for nodes, direction, counts in searches:
+            # Expand the nodes in batches with about ``_EXPANDED_ROWS`` relationships each.
             cuts = np.flatnonzero(np.diff(counts.cumsum() // _EXPANDED_ROWS)) + 1
             for batch in np.split(nodes, cuts):
                 self._call.budget.check()
-                yield self._unknown(root.expand(batch, direction, types)[1])
+                yield self._only_unknown(root.expand(batch, direction, types)[1])
 
-    def _scanned(self) -> Iterator[IntArray]:
+    def _scan_unknown(self) -> Iterator[IntArray]:
         """Yield pages of all unknown entities."""
         root = self._call.root
         scan = root.scan_nodes if self._of_nodes else root.scan_relationships
@@ -233,7 +247,7 @@ class _Search:
             # An odd position means that ``start`` is inside a known range, so skip to its end.
             start = bounds.item(place) if place % 2 else start
             ids, start = scan(self._rule.name, start, _PAGE_ROWS)
-            yield self._unknown(ids)
+            yield self._only_unknown(ids)
 
     def _without_vacant_gaps(self) -> IntArray:
         """Join the known ranges between which there is only one id, unless that may be a
@@ -243,7 +257,8 @@ class _Search:
         would take quadratic time for the whole import.
         """
         root = self._call.root
-        bounds = self._bounds
+        bounds = self._known_bounds
+        # Find each end of a range (an odd position) that the next range follows after one id.
         places = 2 * np.flatnonzero(bounds[2::2] - bounds[1:-1:2] == 1) + 1
         ids = bounds[places]
         if self._of_nodes:
@@ -252,8 +267,8 @@ class _Search:
             vacant = places[~root.relationships_alive(ids)]
         return np.delete(bounds, np.append(vacant, vacant + 1))
 
-    def _unknown(self, ids: IntArray) -> IntArray:
-        return ids[(ids >= self._rule.unseen_id) & ~within(ids, self._bounds)]
+    def _only_unknown(self, ids: IntArray) -> IntArray:
+        return ids[(ids >= self._rule.unseen_id) & ~within(ids, self._known_bounds)]
 
     def _stored_identities(self, ids: IntArray) -> Iterator[Hashable]:
         root = self._call.root
@@ -267,7 +282,7 @@ class _Search:
 
 def end_codes(ends: Sequence[IntArray], sides: Sequence[int]) -> IntArray:
     """Hash one or both ends of relationships. Equal ends give equal codes."""
-    codes: IntArray = ends[sides[0]].astype(np.int64) * _MIXER + ends[sides[-1]]
+    codes: IntArray = ends[sides[0]].astype(np.int64) * _HASH_MULTIPLIER + ends[sides[-1]]
     return codes
 
 
@@ -302,7 +317,7 @@ def _column(step: CreateNodes | CreateRelationships, key: str) -> Vector:
     return Vector.objects([None] * len(step.ids)) if column is None else column
 
 
-def _forms(keys: Vector) -> list[Vector]:
+def _key_forms(keys: Vector) -> list[Vector]:
     """A column of keys, and the same with whole numbers and their texts exchanged."""
     values = keys.to_list()
     others = list(map(_other_form, values))
@@ -310,6 +325,7 @@ def _forms(keys: Vector) -> list[Vector]:
 
 
 def _other_form(value: Any) -> Any:
+    """Convert 7 to "7" and "7" to 7. Other values stay as they are."""
     if type(value) is str:
         is_number = _WHOLE_NUMBER.fullmatch(value) and -(2**63) <= int(value) < 2**63
         return int(value) if is_number else value
@@ -321,6 +337,7 @@ def _is_whole(value: Any) -> bool:
 
 
 def _identities(ends: Sequence[IntArray], columns: Sequence[Vector]) -> Iterator[Hashable]:
+    """Yield a tuple for each entity, with the ids of its end nodes and its normalised keys."""
     keys = (map(_as_key, column.to_list()) for column in columns)
     return zip(*(ids.tolist() for ids in ends), *keys, strict=True)
 

@@ -64,27 +64,33 @@ def load_csv(source: CsvSource) -> Procedure:
     """Build the internal procedure that implements LOAD CSV by reading from ``source``."""
 
     def compute(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-        name, headers, delimiter, quote, empty, ignore_bad = arguments
+        name, headers, delimiter, quote, null_text, ignore_bad = arguments
         if not isinstance(name, str):
             raise CypherTypeError("LOAD CSV FROM expects the name of a file, which is a string.")
-        delimiter = _character("delimiter", delimiter)
-        quote = _character("quote", quote)
+        delimiter = _checked_character("delimiter", delimiter)
+        quote = _checked_character("quote", quote)
         form = CsvForm(delimiter, quote, ignore_bad)
         names: list[str] | None = None
-        for batch, (file, numbers, lines) in enumerate(source(name, form, call.budget.check)):
+        for batch_number, (file, numbers, lines) in enumerate(
+            source(name, form, call.budget.check)
+        ):
             call.budget.check()
-            if not batch:
-                found = layout_notifications(shown_name(name), lines, delimiter, headers=headers)
-                call.execution.context.notify(found)
+            if not batch_number:
+                notifications = layout_notifications(
+                    shown_name(name), lines, delimiter, headers=headers
+                )
+                call.execution.context.notify(notifications)
             if headers and names is None:
                 names = lines[0]
                 lines = lines[1:]
                 numbers = numbers[1:]
             rows: list[list[Any]] = [
-                [None if field == empty else field for field in line] if empty in line else line
+                [None if field == null_text else field for field in line]
+                if null_text in line
+                else line
                 for line in lines
             ]
-            values: list[Any] = rows if names is None else [_map(names, row) for row in rows]
+            values: list[Any] = rows if names is None else [_row_as_map(names, row) for row in rows]
             columns = {
                 "row": objects(values),
                 "linenumber": Vector(Kind.INT, np.array(numbers, dtype=np.int64)),
@@ -98,7 +104,7 @@ def load_csv(source: CsvSource) -> Procedure:
     return Procedure(LOAD_CSV, untyped, outputs, compute=compute, right=Right.LOAD)
 
 
-def _map(names: list[str], row: list[Any]) -> dict[str, Any]:
+def _row_as_map(names: list[str], row: list[Any]) -> dict[str, Any]:
     """Map a line's fields to the header's names. Missing ones are null, extra ones dropped."""
     found = dict(zip(names, row, strict=False))
     if len(row) < len(names):
@@ -106,7 +112,7 @@ def _map(names: list[str], row: list[Any]) -> dict[str, Any]:
     return found
 
 
-def _character(what: str, value: Any) -> str:
+def _checked_character(what: str, value: Any) -> str:
     if isinstance(value, str) and len(value) == 1 and value not in "\r\n":
         return value
     raise CypherArgumentError(f"The {what} of LOAD CSV must be one character, not {value!r}.")

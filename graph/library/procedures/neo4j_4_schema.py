@@ -61,10 +61,10 @@ def constraints(call: Call) -> Iterator[Any]:
 def _description(rule: dict[str, Any]) -> str:
     """Describe a constraint. Programs prefix this text with DROP or CREATE, and run it."""
     (label,), entity = rule["labelsOrTypes"], rule["entityType"]
-    variable = _name(label.lower())
-    named = f"{variable}:{_name(label)}"
+    variable = _quoted_if_needed(label.lower())
+    named = f"{variable}:{_quoted_if_needed(label)}"
     pattern = f"( {named} )" if entity == "NODE" else f"()-[ {named} ]-()"
-    properties = ", ".join(f"{variable}.{_name(key)}" for key in rule["properties"])
+    properties = ", ".join(f"{variable}.{_quoted_if_needed(key)}" for key in rule["properties"])
     demand = {
         "UNIQUENESS": "UNIQUE",
         "KEY": f"{entity} KEY",
@@ -74,7 +74,7 @@ def _description(rule: dict[str, Any]) -> str:
     return f"CONSTRAINT ON {pattern} ASSERT ({properties}) IS {demand}"
 
 
-def _name(name: str) -> str:
+def _quoted_if_needed(name: str) -> str:
     plain = name.isidentifier() and name.isascii() and name.upper() not in RESERVED
     return name if plain else quoted_name(name)
 
@@ -89,6 +89,11 @@ def _create(
     provider: str,
     config: Any,
 ) -> Iterator[Any]:
+    """Run ``db.createIndex``, or one of the two procedures that create a constraint.
+
+    ``constraint`` is the kind of constraint, or None for an index, and ``status`` is the text of
+    the result. The loop below binds both. The parameters after ``call`` are the procedure's own.
+    """
     if not labels or len(labels) > 1 or not labels[0]:
         raise failure("An index or constraint needs a list with one label, such as ['Person'].")
     if not keys or not all(keys) or len(set(keys)) < len(keys):

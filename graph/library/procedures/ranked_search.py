@@ -3,6 +3,10 @@
 The scores of different indexes cannot be compared, so their ranks are added up by reciprocal rank
 fusion (Cormack, Clarke and Büttcher 2009). SEARCH calls hidden procedures of the same names, which
 need the same privilege (``parser/clauses/search.py``).
+
+For example, ``CALL rayft.search.nodes({titles: $text, embeddings: $vector}, 10)`` searches a
+full-text index and a vector index. Both the procedure and the clause collect an ``_IndexQuery`` for
+each index, and pass those to ``_best_hits``.
 """
 
 from collections.abc import Sequence
@@ -48,11 +52,12 @@ class _IndexQuery(NamedTuple):
 
     searched: Index
     query: Any
-    is_plain: bool = True
+    is_plain: bool = True  # whether a text is plain words, rather than in Lucene's syntax
     analyzer: str | None = None  # for the query; by default the index's own
 
 
-def _called(entity: str, call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
+def _run_procedure(entity: str, call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
+    """Run ``rayft.search.nodes`` or ``rayft.search.relationships``."""
     queries, limit, options = arguments
     if not isinstance(queries, dict) or not queries:
         raise CypherArgumentError(
@@ -64,29 +69,30 @@ def _called(entity: str, call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
             "The options of a search must be a map whose only key is `among`."
         )
     sources = [
-        _IndexQuery(_index(call, name, entity, (VECTOR, FULLTEXT)), query)
+        _IndexQuery(_find_index(call, name, entity, (VECTOR, FULLTEXT)), query)
         for name, query in queries.items()
     ]
     ids = _ids_of(entity, options["among"]) if options else None
-    return [hits_chunk(entity, *_ranked(call, sources, search_limit(limit), ids))]
+    return [hits_chunk(entity, *_best_hits(call, sources, search_limit(limit), ids))]
 
 
-def _clause(entity: str, call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
-    listed, (skip, limit), ids = arguments
+def _run_search_clause(entity: str, call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
+    """Run a SEARCH clause. ``ids``, if given, are the only entities that may be hits."""
+    index_queries, (skip, limit), ids = arguments
     sources = []
-    for name, form, query, analyzer in listed:
-        index = _index(call, name, entity, (VECTOR if form == "vector" else FULLTEXT,))
+    for name, form, query, analyzer in index_queries:
+        index = _find_index(call, name, entity, (VECTOR if form == "vector" else FULLTEXT,))
         if analyzer is not None and not (isinstance(analyzer, str) and analyzer in ANALYZERS):
             raise CypherArgumentError(
                 f"There is no analyzer {analyzer!r}."
                 " CALL db.index.fulltext.listAvailableAnalyzers() lists those that exist."
             )
         sources.append(_IndexQuery(index, query, form == "text", analyzer))
-    found, scores = _ranked(call, sources, search_limit(limit, skip), ids)
-    return [hits_chunk(entity, found[skip:], scores[skip:])]
+    hit_ids, scores = _best_hits(call, sources, search_limit(limit, skip), ids)
+    return [hits_chunk(entity, hit_ids[skip:], scores[skip:])]
 
 
-def _index(call: Call, name: object, entity: str, kinds: tuple[str, ...]) -> Index:
+def _find_index(call: Call, name: object, entity: str, kinds: tuple[str, ...]) -> Index:
     index = call.root.schema.indexes.get(name) if isinstance(name, str) else None
     if index is None or index.info.kind not in kinds or index.info.entity != entity:
         raise SchemaError(
@@ -109,18 +115,23 @@ def _ids_of(entity: str, given: Any) -> list[int]:
     return [each.id for each in given if each is not None]
 
 
-def _ranked(call: Call, sources: list[_IndexQuery], count: int, ids: Sequence[int] | None) -> Hits:
+def _best_hits(
+    call: Call, sources: list[_IndexQuery], count: int, ids: Sequence[int] | None
+) -> Hits:
     """Search the indexes, and return the ``count`` best hits. Null queries are skipped."""
     asked = [source for source in sources if source.query is not None]
     if not asked or not count:
         return _NO_HITS
     among = None if ids is None else distinct(np.array(ids, dtype=np.int64))
     if len(asked) == 1:
-        return _hits(call, asked[0], count, among)
-    return _fused([_hits(call, each, max(count, _FUSED_MIN), among) for each in asked], count)
+        return _search_index(call, asked[0], count, among)
+    return _fuse_rankings(
+        [_search_index(call, each, max(count, _FUSED_MIN), among) for each in asked], count
+    )
 
 
-def _hits(call: Call, source: _IndexQuery, count: int, among: IntArray | None) -> Hits:
+def _search_index(call: Call, source: _IndexQuery, count: int, among: IntArray | None) -> Hits:
+    """Return the ``count`` best hits of one index, only ``among`` those ids if they are given."""
     index, query, is_plain, analyzer = source
     root = call.root
     info = index.info
@@ -140,18 +151,18 @@ def _hits(call: Call, source: _IndexQuery, count: int, among: IntArray | None) -
             f" {type_name(query)}."
         )
     parts = [_NO_HITS]
-    left = count
-    for found in find_texts(
+    missing_count = count
+    for page in find_texts(
         root, info, query, check, analyzer, count, is_plain=is_plain, owners=among
     ):
-        parts.append((found.numbers[:left], found.scores[:left]))
-        left -= len(found.numbers)
-        if left <= 0:
+        parts.append((page.numbers[:missing_count], page.scores[:missing_count]))
+        missing_count -= len(page.numbers)
+        if missing_count <= 0:
             break
     return np.concatenate([part[0] for part in parts]), np.concatenate([part[1] for part in parts])
 
 
-def _fused(rankings: list[Hits], count: int) -> Hits:
+def _fuse_rankings(rankings: list[Hits], count: int) -> Hits:
     """Merge rankings by reciprocal rank fusion.
 
     Hits with equal scores in one index share a rank, so that the other indexes break the tie.
@@ -163,12 +174,13 @@ def _fused(rankings: list[Hits], count: int) -> Hits:
     return ids[best], sums[best]
 
 
+# Each public procedure has the name of the hidden one, without its leading "@".
 RANKED_PROCEDURES: Procedures = {
     hidden[1:]: Procedure(
         hidden[1:],
         (("queries", "map"), ("limit", "integer"), ("options", "map")),
         ((entity, entity), ("score", "float")),
-        compute=partial(_called, entity),
+        compute=partial(_run_procedure, entity),
         defaults=({},),
         description=f"The best {entity}s for a plain text, a vector or both, the best first.",
     )
@@ -180,7 +192,7 @@ RANKED_CLAUSES: Procedures = {
         hidden,
         (("sources", "list"), ("skipAndLimit", "list"), ("ids", "list")),
         ((entity, entity), ("score", "float")),
-        compute=partial(_clause, entity),
+        compute=partial(_run_search_clause, entity),
         defaults=(None,),
     )
     for entity, hidden in RANKED_SEARCHES.items()

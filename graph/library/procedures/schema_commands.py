@@ -1,5 +1,9 @@
 """Translates schema commands to write sets.
 
+A *schema command* is a parsed CREATE or DROP of an INDEX or a CONSTRAINT, and a *write set* is the
+list of changes that a transaction commits. The entry point is ``schema_write_set``, which
+transactions and some procedures call. It changes nothing itself.
+
 ``IF [NOT] EXISTS`` is decided here, against the root that the command runs on. If there is nothing
 to do, nothing is written. ``IF NOT EXISTS`` accepts an existing index or constraint with the same
 name or the same definition. An index that conflicts with a new constraint is still an error, since
@@ -62,13 +66,14 @@ def schema_write_set(
 ) -> WriteSet:
     """Translate a schema command to a write set; empty if IF [NOT] EXISTS makes it a no-op."""
     write_set = WriteSet(allows_nested=allows_nested)
+    # A call of ``db.index.vector.createNodeIndex`` passes its arguments as the options.
     if isinstance(options, list):
-        command, options = _called(command, options)
+        command, options = _from_procedure_call(command, options)
     if isinstance(command.name, Parameter):
-        command = replace(command, name=_given_name(command.name.name, parameters or {}))
+        command = replace(command, name=_name_from_parameter(command.name.name, parameters or {}))
     if command.action == "create":
         _create(command, root, write_set, options)
-    elif command.kind == EVERY:
+    elif command.kind == EVERY:  # drop all indexes, or all constraints
         if read_dependencies is not None:
             read_dependencies.add(all_rules(command.target))
         constraints = root.constraints() if command.target == "constraint" else []
@@ -79,17 +84,19 @@ def schema_write_set(
                 if index.constraint is None:
                     write_set.drop_index(index.name, True)
     elif command.target == "index":
-        name = _name(command) or _index_name(command, root)
+        name = _checked_name(command) or _index_name(command, root)
         if name and not (command.if_exists and name not in root.schema.indexes):
             write_set.drop_index(name, command.if_exists)
     else:
-        name = _name(command) or _name_among(command, root.constraints())
+        name = _checked_name(command) or _name_among(command, root.constraints())
         if name and not (command.if_exists and name not in root.schema.constraints):
             check_droppable(name, root.schema)
             write_set.drop_constraint(name, command.if_exists)
     if write_set.empty and read_dependencies is not None:
+        # The command did nothing, because something exists or does not. Record that it relied on
+        # that.
         target = command.label and rule_target(command.label, command.properties)
-        for dependency in filter(None, (_name(command), target)):
+        for dependency in filter(None, (_checked_name(command), target)):
             read_dependencies.add(dependency)
     return write_set
 
@@ -110,11 +117,16 @@ def constraint_of(command: SchemaCommand) -> ConstraintSpec:
     assert command.label is not None, "the grammar asks for a label"
     types = "" if command.type is None else stored_types(command.type)
     return ConstraintSpec(
-        command.label, command.properties, command.kind, _name(command), command.entity, types
+        command.label,
+        command.properties,
+        command.kind,
+        _checked_name(command),
+        command.entity,
+        types,
     )
 
 
-def _called(command: SchemaCommand, values: list[Any]) -> tuple[SchemaCommand, Any]:
+def _from_procedure_call(command: SchemaCommand, values: list[Any]) -> tuple[SchemaCommand, Any]:
     """Translate a call of ``createNodeIndex`` to a schema command and its options."""
     name, label, key, dimensions, similarity = values
     if not all(isinstance(text, str) and text for text in (name, label, key)):
@@ -124,7 +136,7 @@ def _called(command: SchemaCommand, values: list[Any]) -> tuple[SchemaCommand, A
     return named, {"indexConfig": config}
 
 
-def _given_name(parameter: str, parameters: Mapping[str, Any]) -> str:
+def _name_from_parameter(parameter: str, parameters: Mapping[str, Any]) -> str:
     if parameter not in parameters:
         raise CypherArgumentError(f"Expected parameter(s): {parameter}", code=PARAMETER_MISSING)
     name = parameters[parameter]
@@ -135,7 +147,8 @@ def _given_name(parameter: str, parameters: Mapping[str, Any]) -> str:
     return name
 
 
-def _name(command: SchemaCommand) -> str | None:
+def _checked_name(command: SchemaCommand) -> str | None:
+    """Return the name that a command gives, if any. Raises ``SchemaError`` if it is reserved."""
     assert not isinstance(command.name, Parameter), "its value has taken its place"
     if command.name in INDEX_NAMES.values():
         raise SchemaError(
@@ -147,35 +160,36 @@ def _name(command: SchemaCommand) -> str | None:
 
 
 def _create(command: SchemaCommand, root: GraphReads, write_set: WriteSet, options: Any) -> None:
+    """Add the creation of an index or a constraint to ``write_set``, unless it is needless."""
     label = command.label
     schema = root.schema
     assert label is not None, "the grammar asks for a label"
-    content = command.if_exists or command.lenient
+    tolerates_existing = command.if_exists or command.lenient
     if command.target == "index":
-        chosen = index_options(command.kind, options) if command.kind in SEARCHED else ()
+        settings = index_options(command.kind, options) if command.kind in SEARCHED else ()
         index = IndexSpec(
             label,
             command.properties,
             command.kind,
-            _name(command),
+            _checked_name(command),
             command.entity,
             command.more_labels,
-            chosen,
+            settings,
         )
         if index.name is None and index_in_the_way(schema, index) is None:
             index = replace(index, name=free_name(index, schema))
         name = index.resolved_name()
-        known = name in schema.indexes or name in schema.constraints
-        if not (content and (known or index_in_the_way(schema, index))):
+        is_name_taken = name in schema.indexes or name in schema.constraints
+        if not (tolerates_existing and (is_name_taken or index_in_the_way(schema, index))):
             # A concurrent transaction may create the index first, so the logged operation also
             # carries IF NOT EXISTS.
-            write_set.create_index(index, content)
+            write_set.create_index(index, tolerates_existing)
         return
     constraint = constraint_of(command)
-    same = _same(constraint, root)
-    if constraint.name is None and not same:
+    has_equivalent = _has_equivalent(constraint, root)
+    if constraint.name is None and not has_equivalent:
         constraint = replace(constraint, name=free_name(constraint, schema))
-    if content and (same or constraint.name in schema.constraints):
+    if tolerates_existing and (has_equivalent or constraint.name in schema.constraints):
         return
     if constraint.kind in (UNIQUE, KEY):
         in_the_way = index_in_the_way(schema, constraint)
@@ -188,8 +202,8 @@ def _create(command: SchemaCommand, root: GraphReads, write_set: WriteSet, optio
             )
     # Log IF NOT EXISTS only if it is unambiguous. When the log is applied, the flag would also
     # match an index on the same properties, or a type constraint with a different type.
-    alone = constraint.kind != TYPE and index_in_the_way(schema, constraint) is None
-    write_set.create_constraint(constraint, content and alone)
+    is_unambiguous = constraint.kind != TYPE and index_in_the_way(schema, constraint) is None
+    write_set.create_constraint(constraint, tolerates_existing and is_unambiguous)
 
 
 def free_name(spec: IndexSpec | ConstraintSpec, schema: Schema, taken: Container[str] = ()) -> str:
@@ -198,20 +212,20 @@ def free_name(spec: IndexSpec | ConstraintSpec, schema: Schema, taken: Container
     Names made of labels and keys may coincide, as those of ``:User(account_id)`` and
     ``:User_account(id)`` do; then a number tells them apart.
     """
-    usual = name = spec.resolved_name()
+    default_name = name = spec.resolved_name()
     number = 1
     while name in schema.indexes or name in schema.constraints or name in taken:
         number += 1
-        name = f"{usual}_{number}"
+        name = f"{default_name}_{number}"
     return name
 
 
-def _same(wanted: ConstraintSpec, root: GraphReads) -> bool:
+def _has_equivalent(wanted: ConstraintSpec, root: GraphReads) -> bool:
     """Whether an equivalent constraint exists. A key constraint implies uniqueness."""
     kinds = (UNIQUE, KEY) if wanted.kind == UNIQUE else (wanted.kind,)
-    place = (wanted.entity, wanted.label, wanted.properties, wanted.type)
+    definition = (wanted.entity, wanted.label, wanted.properties, wanted.type)
     return any(
-        info.kind in kinds and (info.entity, info.label, info.properties, info.type) == place
+        info.kind in kinds and (info.entity, info.label, info.properties, info.type) == definition
         for info in root.constraints_on(wanted.entity, wanted.label)
     )
 
@@ -219,18 +233,20 @@ def _same(wanted: ConstraintSpec, root: GraphReads) -> bool:
 def stored_types(wanted: ValueType, *, with_vectors: bool = False) -> str:
     """Convert the allowed types of a type constraint to the string that the schema stores."""
     names = []
-    for one in wanted.alternatives:
-        if one.not_null:
+    for alternative in wanted.alternatives:
+        if alternative.not_null:
             raise SchemaError(
                 "A type constraint allows the property to be absent; leave out NOT NULL, and demand"
                 " the property with a constraint IS NOT NULL.",
                 code="Neo.ClientError.Statement.SyntaxError",
             )
-        if one.element is None:
-            names.append(str(one) if with_vectors else one.name)
+        if alternative.element is None:
+            names.append(str(alternative) if with_vectors else alternative.name)
         else:
             # A stored list holds no nulls, so LIST<T> is normalised to LIST<T NOT NULL>.
-            members = [str(member).removesuffix(" NOT NULL") for member in one.element.alternatives]
+            members = [
+                str(member).removesuffix(" NOT NULL") for member in alternative.element.alternatives
+            ]
             names.append(f"LIST<{' | '.join(members)} NOT NULL>")
     return joined_types(names, with_vectors=with_vectors)
 
@@ -241,5 +257,7 @@ def _index_name(command: SchemaCommand, root: GraphReads) -> str | None:
 
 
 def _name_among(command: SchemaCommand, infos: Iterable[IndexInfo | ConstraintInfo]) -> str | None:
-    place = (command.kind, command.entity, command.label, command.properties)
-    return next((i.name for i in infos if (i.kind, i.entity, i.label, i.properties) == place), None)
+    definition = (command.kind, command.entity, command.label, command.properties)
+    return next(
+        (i.name for i in infos if (i.kind, i.entity, i.label, i.properties) == definition), None
+    )

@@ -1,6 +1,10 @@
 """Implements the procedures that describe a graph's schema and contents, as in Neo4j and APOC.
 
 They format the labels, relationship types and property types that ``graph_schema.py`` has counted.
+
+The table ``SCHEMA_PROCEDURES`` at the end names the function behind each procedure. A *survey* is
+the result of that counting, and a *group* in it holds the nodes with one set of labels, or the
+relationships of one type. The procedures that wait for indexes are here, too.
 """
 
 from collections.abc import Iterator
@@ -60,14 +64,14 @@ def _node_types(call: Call, arguments: Row) -> list[Chunk]:
     rows: list[Row] = []
     for group in survey(call.root, call.budget).nodes:
         name = "".join(f":`{label}`" for label in group.labels)
-        rows += [(name, list(group.labels), *found) for found in _property_rows(group)]
+        rows += [(name, list(group.labels), *columns) for columns in _property_rows(group)]
     return [chunk_of(_NODE_TYPES, rows)]
 
 
 def _relationship_types(call: Call, arguments: Row) -> list[Chunk]:
     rows: list[Row] = []
     for name, group in survey(call.root, call.budget).relationships.items():
-        rows += [(f":`{name}`", *found) for found in _property_rows(group)]
+        rows += [(f":`{name}`", *columns) for columns in _property_rows(group)]
     return [chunk_of(_RELATIONSHIP_TYPES, rows)]
 
 
@@ -83,13 +87,13 @@ _RELATIONSHIP_TYPES = (("relType", "string"), *_PROPERTY_TYPES)
 # the graph of labels
 
 
-def joined_labels(found: Survey) -> dict[tuple[str, str, str], int]:
+def joined_labels(counts: Survey) -> dict[tuple[str, str, str], int]:
     """Count relationships by (source label, type, target label), skipping unlabelled ends."""
-    joined: dict[tuple[str, str, str], int] = {}
-    for (name, source, target), group in found.connections.items():
-        for way in product(found.nodes[source].labels, (name,), found.nodes[target].labels):
-            joined[way] = joined.get(way, 0) + group.count
-    return joined
+    totals: dict[tuple[str, str, str], int] = {}
+    for (name, source, target), group in counts.connections.items():
+        for triple in product(counts.nodes[source].labels, (name,), counts.nodes[target].labels):
+            totals[triple] = totals.get(triple, 0) + group.count
+    return totals
 
 
 _LABEL_GRAPH = (("nodes", "list of node"), ("relationships", "list of relationship"))
@@ -99,15 +103,17 @@ def _visualization(call: Call, arguments: Row) -> list[Chunk]:
     """Return the schema as a virtual graph of labels and relationship types, with negative ids."""
     joined = joined_labels(survey(call.root, call.budget, properties=False))
     labels = {label: -number for number, label in enumerate(call.root.labels(), 1)}
-    nodes = [Node(id, (label,), _shown_label(call.root, label)) for label, id in labels.items()]
+    nodes = [
+        Node(id, (label,), _label_properties(call.root, label)) for label, id in labels.items()
+    ]
     relationships = [
-        Relationship(-number, name, labels[one], labels[other], {"name": name})
-        for number, (one, name, other) in enumerate(sorted(joined), 1)
+        Relationship(-number, name, labels[source], labels[target], {"name": name})
+        for number, (source, name, target) in enumerate(sorted(joined), 1)
     ]
     return [chunk_of(_LABEL_GRAPH, [(nodes, relationships)])]
 
 
-def _shown_label(root: GraphReads, label: str) -> dict[str, Any]:
+def _label_properties(root: GraphReads, label: str) -> dict[str, Any]:
     rules = root.constraints_on(NODE, label)
     indexes = [
         dotted(",".join(info.properties))
@@ -141,26 +147,43 @@ _META = (
 )
 
 
-def _meta(call: Call, arguments: Row) -> list[Chunk]:
+def _apoc_meta_data(call: Call, arguments: Row) -> list[Chunk]:
     """Implement ``apoc.meta.data``, which lists properties and each label's relationship types.
 
     The whole graph is counted, so the option ``sample`` is ignored.
     """
     root = call.root
-    found = survey(root, call.budget)
+    counts = survey(root, call.budget)
     rows: list[Row] = []
-    for entity, groups in ((NODE, found.labels), ("relationship", found.relationships)):
+    # First a row for each property of each label and type, with the columns of ``_META``.
+    for entity, groups in ((NODE, counts.labels), ("relationship", counts.relationships)):
         for name, group in groups.items():
-            for key, *rules, kind, is_list in described(root, entity, name, group):
-                rows.append((name, key, 0, *rules, kind, is_list, None, 0, 0, [], [], entity))
-    joined = joined_labels(found)
-    ends: dict[tuple[str, str], list[str]] = {}
-    for one, name, other in sorted(joined):
-        ends.setdefault((one, name), []).append(other)
-    for (label, name), others in ends.items():
-        count = sum(joined[label, name, other] for other in others)
-        shared: Row = (count, False, False, False, "RELATIONSHIP", True, None, count, 0, others, [])
-        rows += [(label, name, *shared, "node"), (name, label, *shared, "relationship")]
+            for key, *flags, kind, is_list in described(root, entity, name, group):
+                rows.append((name, key, 0, *flags, kind, is_list, None, 0, 0, [], [], entity))
+    # Then two rows for each label and outgoing type: one under the label, one under the type.
+    joined = joined_labels(counts)
+    targets_of: dict[tuple[str, str], list[str]] = {}
+    for source, name, target in sorted(joined):
+        targets_of.setdefault((source, name), []).append(target)
+    for (label, name), targets in targets_of.items():
+        count = sum(joined[label, name, target] for target in targets)
+        common_columns: Row = (
+            count,
+            False,
+            False,
+            False,
+            "RELATIONSHIP",
+            True,
+            None,
+            count,
+            0,
+            targets,
+            [],
+        )
+        rows += [
+            (label, name, *common_columns, "node"),
+            (name, label, *common_columns, "relationship"),
+        ]
     return [chunk_of(_META, rows)]
 
 
@@ -180,15 +203,15 @@ def described(root: GraphReads, entity: str, name: str, group: SchemaGroup) -> I
 # waiting for indexes, and procedures with constant answers
 
 
-def _nothing(root: GraphReads, arguments: Row) -> list[Row]:
+def _no_rows(root: GraphReads, arguments: Row) -> list[Row]:
     return []
 
 
-def _await(call: Call, arguments: Row) -> list[Chunk]:
+def _await_indexes(call: Call, arguments: Row) -> list[Chunk]:
     """Wait until one index, or all, are populated. The last argument is a timeout in seconds."""
     *names, seconds = arguments
     for name in names:
-        _known_index(call.root, (name,))
+        _check_index_exists(call.root, (name,))
     indexes = call.root.schema.indexes
     with call.budget.timebox(seconds):
         for name in names or indexes:
@@ -202,7 +225,7 @@ def _await(call: Call, arguments: Row) -> list[Chunk]:
     return []
 
 
-def _known_index(root: GraphReads, arguments: Row) -> list[Row]:
+def _check_index_exists(root: GraphReads, arguments: Row) -> list[Row]:
     name = arguments[0]
     if name not in root.schema.indexes:
         raise SchemaError(
@@ -251,7 +274,7 @@ SCHEMA_PROCEDURES: Procedures = by_name(
         "apoc.meta.data",
         (("config", "map"),),
         _META,
-        compute=_meta,
+        compute=_apoc_meta_data,
         defaults=({},),
         description="The properties of labels and types, and which types join which labels.",
     ),
@@ -259,7 +282,7 @@ SCHEMA_PROCEDURES: Procedures = by_name(
         "db.awaitIndex",
         (_INDEX_NAME, _SECONDS),
         (),
-        compute=_await,
+        compute=_await_indexes,
         defaults=(300,),
         description="Waits until an index is filled.",
     ),
@@ -267,7 +290,7 @@ SCHEMA_PROCEDURES: Procedures = by_name(
         "db.awaitIndexes",
         (_SECONDS,),
         (),
-        compute=_await,
+        compute=_await_indexes,
         defaults=(300,),
         description="Waits until all indexes are filled.",
     ),
@@ -275,7 +298,7 @@ SCHEMA_PROCEDURES: Procedures = by_name(
         "db.prepareForReplanning",
         (_SECONDS,),
         (),
-        _nothing,
+        _no_rows,
         defaults=(300,),
         description="Counts indexes anew before the next plans; counts are always up to date.",
     ),
@@ -283,14 +306,14 @@ SCHEMA_PROCEDURES: Procedures = by_name(
         "db.resampleIndex",
         (_INDEX_NAME,),
         (),
-        _known_index,
+        _check_index_exists,
         description="Counts an index anew; counts are always up to date.",
     ),
     Procedure(
         "db.resampleOutdatedIndexes",
         (),
         (),
-        _nothing,
+        _no_rows,
         description="Counts indexes anew; counts are always up to date.",
     ),
     Procedure(

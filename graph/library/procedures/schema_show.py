@@ -6,6 +6,9 @@ list shows all rows.
 
 Columns are those of Neo4j 5 and, for the INFO commands, of Memgraph. A column that this engine does
 not track, such as an index's last read, is null.
+
+The entry point is ``show_procedures``. ``SHOW_COLUMNS`` has the columns of each command, and a
+function such as ``_index_rows`` yields the values in the same order. To add a column, change both.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -171,7 +174,8 @@ _PROVIDERS = {
     VECTOR: "vector-2.0",
     FULLTEXT: "fulltext-1.0",
 }
-_RULES = {
+# The column ``type`` for each kind of constraint: on nodes, and on relationships.
+_CONSTRAINT_TYPES = {
     UNIQUE: ("UNIQUENESS", "RELATIONSHIP_UNIQUENESS"),
     KEY: ("NODE_KEY", "RELATIONSHIP_KEY"),
     EXISTS: ("NODE_PROPERTY_EXISTENCE", "RELATIONSHIP_PROPERTY_EXISTENCE"),
@@ -188,8 +192,12 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
 
     ``procedures`` are the ones that SHOW PROCEDURES lists.
     """
-    listed = {**procedures, "mg.procedures": _LISTING, "mg.functions": _FUNCTIONS}
-    rows: Mapping[str, Callable[[GraphReads], Iterable[Row]]] = {
+    listed = {
+        **procedures,
+        "mg.procedures": _MG_PROCEDURES,
+        "mg.functions": _MG_FUNCTIONS,
+    }
+    row_builders: Mapping[str, Callable[[GraphReads], Iterable[Row]]] = {
         "indexes": _index_rows,
         "constraints": _constraint_rows,
         CONSTRAINTS_25: _constraint_rows_25,
@@ -212,40 +220,46 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
         "edge types": lambda root: [(name,) for name in sorted(root.types())],
     }
 
-    def procedure(what: str) -> Procedure:
-        columns = SHOW_COLUMNS[what]
-        if what == "schema info":
+    def procedure(command: str) -> Procedure:
+        columns = SHOW_COLUMNS[command]
+        if command == "schema info":
             return Procedure("@show schema info", (), (("schema", "string"),), compute=schema_info)
-        if what == "ttl":
+        if command == "ttl":
             return SHOW_TTL
-        if what == "sources":
+        if command == "sources":
             return SHOW_SOURCES
-        if what == "dump":
+        if command == "dump":
             return Procedure("@show dump", (), (("QUERY", "string"),), compute=_dump)
-        if what == "triggers":
+        if command == "triggers":
             outputs = tuple((column, "any") for column in columns)
             return Procedure("@show triggers", (), outputs, rows=triggers.shown_rows)
 
         def run(root: GraphReads, arguments: tuple[Any, ...]) -> Iterable[Row]:
-            found = rows[what](root)
-            (chosen,) = arguments
-            if not chosen:
+            found = row_builders[command](root)
+            (requested_types,) = arguments
+            if not requested_types:
                 return found
-            place = columns.index("type") if "type" in columns else 0
-            wanted = _flat(chosen)
-            return [row for row in found if row[place] in wanted]
+            type_column = columns.index("type") if "type" in columns else 0
+            wanted = _flattened(requested_types)
+            return [row for row in found if row[type_column] in wanted]
 
         outputs = tuple((column, "any") for column in columns)
-        return Procedure(f"@show {what}", (("chosen", "any"),), outputs, run, defaults=((),))
+        return Procedure(f"@show {command}", (("chosen", "any"),), outputs, run, defaults=((),))
 
     def memgraph(root: GraphReads, arguments: Row) -> list[Row]:
         return [
             (name, each.writes, "", signature(each), False) for name, each in sorted(listed.items())
         ]
 
-    found = {f"@show {what}": procedure(what) for what in SHOW_COLUMNS}
-    found |= {f"@given {what}": _given(what) for what in server_tables.CHOSEN_BY}
-    return {**found, _LISTING.name: replace(_LISTING, run=memgraph), _FUNCTIONS.name: _FUNCTIONS}
+    found = {f"@show {command}": procedure(command) for command in SHOW_COLUMNS}
+    found |= {
+        f"@given {command}": _gateway_rows_procedure(command) for command in server_tables.CHOSEN_BY
+    }
+    return {
+        **found,
+        _MG_PROCEDURES.name: replace(_MG_PROCEDURES, run=memgraph),
+        _MG_FUNCTIONS.name: _MG_FUNCTIONS,
+    }
 
 
 def shown_indexes(root: GraphReads) -> list[dict[str, Any]]:
@@ -259,11 +273,11 @@ def shown_constraints(root: GraphReads) -> list[dict[str, Any]]:
     return [dict(zip(SHOW_COLUMNS["constraints"], row, strict=True)) for row in rows]
 
 
-def _flat(chosen: Iterable[Any]) -> list[Any]:
+def _flattened(chosen: Iterable[Any]) -> list[Any]:
     return [name for each in chosen for name in (each if isinstance(each, list) else [each])]
 
 
-def _given(what: str) -> Procedure:
+def _gateway_rows_procedure(what: str) -> Procedure:
     """The procedure for a SHOW clause whose rows the gateway passes in as a parameter."""
     columns = server_tables.SHOWN_COLUMNS[what] + server_tables.MORE_COLUMNS[what]
     key = server_tables.CHOSEN_BY[what]
@@ -274,7 +288,7 @@ def _given(what: str) -> Procedure:
 
     def run(root: GraphReads, arguments: Row) -> list[Row]:
         rows, chosen = arguments
-        wanted = _flat(chosen)
+        wanted = _flattened(chosen)
         found = (row for row in rows if not chosen or any(name in wanted for name in names(row)))
         return [tuple(map(row.get, columns)) for row in found]
 
@@ -284,14 +298,19 @@ def _given(what: str) -> Procedure:
 
 
 def _dump(call: Call, arguments: Row) -> Iterator[Chunk]:
+    """Run DUMP DATABASE."""
     root = call.root
-    schema = [_create_constraint(rule) for rule in root.constraints() if not rule.is_dependent]
+    schema = [
+        _create_constraint_statement(rule) for rule in root.constraints() if not rule.is_dependent
+    ]
     schema += graph_type_statements(root)
-    schema += [_create_index(i, i.kind.upper()) for i in root.indexes() if i.constraint is None]
+    schema += [
+        _create_index_statement(i, i.kind.upper()) for i in root.indexes() if i.constraint is None
+    ]
     return dump_database(call, [*schema, *triggers.dumped(call)])
 
 
-_LISTING = Procedure(
+_MG_PROCEDURES = Procedure(
     "mg.procedures",
     (),
     (
@@ -305,7 +324,7 @@ _LISTING = Procedure(
 )
 
 
-_FUNCTIONS = Procedure(
+_MG_FUNCTIONS = Procedure(
     "mg.functions",
     (),
     (
@@ -350,16 +369,18 @@ def _index_rows(root: GraphReads) -> Iterator[Row]:
             [*map(dotted, info.properties)] or None,
             provider,
             info.constraint,
-            None,
-            None,
-            None,
+            None,  # lastRead
+            None,  # readCount
+            None,  # trackedSince
             {"indexConfig": config, "indexProvider": provider},
             "",
-            _create_index(info, kind) if owner is None else _create_constraint(owner),
+            _create_index_statement(info, kind)
+            if owner is None
+            else _create_constraint_statement(owner),
         )
 
 
-def _create_index(info: IndexInfo, kind: str) -> str:
+def _create_index_statement(info: IndexInfo, kind: str) -> str:
     """Generate the CREATE INDEX statement for an index that no constraint owns."""
     name = quoted_name(info.name)
     if info.kind == LABEL:
@@ -420,14 +441,14 @@ def _constraint_rows(root: GraphReads) -> Iterator[Row]:
         yield (
             number,
             info.name,
-            _RULES[info.kind][info.entity != NODE],
+            _CONSTRAINT_TYPES[info.kind][info.entity != NODE],
             info.entity.upper(),
             [info.label],
             list(info.properties) or None,
             info.name if info.indexed else None,
             info.type if info.kind == TYPE else None,
             options,
-            None if info.is_dependent else _create_constraint(info),
+            None if info.is_dependent else _create_constraint_statement(info),
             info.enforced_label or None,
             "undesignated" if info.indexed else "dependent" if info.is_dependent else "independent",
         )
@@ -435,13 +456,24 @@ def _constraint_rows(root: GraphReads) -> Iterator[Row]:
 
 def _constraint_rows_25(root: GraphReads) -> Iterator[Row]:
     """The rows of SHOW CONSTRAINTS in Cypher 25, which has other columns and type names."""
-    for *begin, owned, data_type, options, made, label, classification in _constraint_rows(root):
-        if begin[2] in _RULES[UNIQUE]:
-            begin[2] = f"{begin[3]}_PROPERTY_UNIQUENESS"
-        yield *begin, label, classification, owned, data_type, options and {"indexConfig": {}}, made
+    for *leading, owned, data_type, options, statement, label, classification in _constraint_rows(
+        root
+    ):
+        # ``leading`` has the columns id, name, type, entityType, labelsOrTypes and properties.
+        if leading[2] in _CONSTRAINT_TYPES[UNIQUE]:
+            leading[2] = f"{leading[3]}_PROPERTY_UNIQUENESS"
+        yield (
+            *leading,
+            label,
+            classification,
+            owned,
+            data_type,
+            options and {"indexConfig": {}},
+            statement,
+        )
 
 
-def _create_constraint(info: ConstraintInfo) -> str:
+def _create_constraint_statement(info: ConstraintInfo) -> str:
     pattern, names = _pattern(info)
     properties = f"({', '.join(names)})"
     return (
@@ -490,15 +522,15 @@ def _procedure_row(procedure: Procedure) -> Row:
         procedure.name,
         procedure.description,
         "WRITE" if procedure.writes else "READ",
-        False,
+        False,  # worksOnSystem
         signature(procedure),
         arguments,
         results,
         procedure.right is Right.ADMINISTER,
-        None,
-        None,
-        False,
-        None,
+        None,  # rolesExecution
+        None,  # rolesBoostedExecution
+        False,  # isDeprecated
+        None,  # deprecatedBy
         {"deprecated": False},
     )
 

@@ -39,13 +39,13 @@ def show_query(
     Raises:
         CypherSemanticError: YIELD names a column that the command does not have.
     """
-    place = f" {locate(text, command.position)}" if text else ""
+    position_text = f" {locate(text, command.position)}" if text else ""
     yields = command.yields or tuple((column, column) for column in columns)
     for column, _ in yields:
         if column not in columns:
             raise CypherSemanticError(
                 f"Variable `{column}` not defined: SHOW {command.what.upper()} has the columns"
-                f" {', '.join(each for each in columns if each[0] != '@')}{place}",
+                f" {', '.join(each for each in columns if each[0] != '@')}{position_text}",
                 detail="UndefinedVariable",
                 diagnostics=placed(gql.DEFAULT, text, command.position) if text else gql.DEFAULT,
             )
@@ -53,10 +53,10 @@ def show_query(
     names = tuple(name for _, name in yields)
     if projection is not None and projection.star:
         # Here RETURN * keeps the column order of YIELD. Elsewhere it sorts the columns by name.
-        new = {item.name for item in projection.items}
-        given = tuple(ProjectionItem(Variable(name), name, True) for name in names)
-        kept = tuple(item for item in given if item.name not in new)
-        projection = replace(projection, star=False, items=kept + projection.items)
+        explicit_names = {item.name for item in projection.items}
+        yielded_items = tuple(ProjectionItem(Variable(name), name, True) for name in names)
+        star_items = tuple(item for item in yielded_items if item.name not in explicit_names)
+        projection = replace(projection, star=False, items=star_items + projection.items)
     if projection is None:
         if command.yields is None and not command.all_columns and shown:
             names = shown

@@ -1,5 +1,8 @@
 """The procedures that list, store and drop the records of sources (``storage/sources.py``).
 
+A *source* is a named origin of imported data, such as a folder of files. The database keeps a
+*record* for each of its tables, with the mapping that an import chose and the user's answers.
+
 Users run SHOW SOURCES and DROP SOURCE. The importer calls ``rayft.import.sources`` and
 ``rayft.import.remember``. A record names labels, properties and keys, and steers later loads. So
 it needs the same privileges as a constraint does (``actors/database/execution/needs.py``).
@@ -43,7 +46,8 @@ def _mapping_rows(call: Call, arguments: Row) -> Iterator[Row]:
         yield source, table, record.mapping
 
 
-def _remember(call: Call, arguments: Row) -> Iterator[Row]:
+def _store_records(call: Call, arguments: Row) -> Iterator[Row]:
+    """Run ``rayft.import.remember``, whose argument lists the records to store or to drop."""
     try:
         changes = msgspec.convert(arguments[0], tuple[SourceChange, ...])
         size_bytes = len(_catalog(call).changed(changes).encode())
@@ -88,7 +92,7 @@ SOURCE_PROCEDURES: Procedures = {
         REMEMBER,
         (("records", "any"),),
         (),
-        rows=_remember,
+        rows=_store_records,
         description="Records the tables that 'rayft import' loads.",
         writes=True,
         right=Right.SCHEMA,

@@ -2,6 +2,11 @@
 
 A Neo4j setting is listed only if it also applies to Rayft. The procedures for Neo4j's query
 collection report that Rayft does not collect queries.
+
+The table ``TOOL_PROCEDURES`` at the end declares all of them, with the function that computes each
+one's rows. Some need the client's connection or the state of the cluster, so the *gateway* (the
+process that talks to clients) answers them. ``of_gateways`` declares those only so that SHOW
+PROCEDURES lists them.
 """
 
 import json
@@ -31,7 +36,7 @@ CONFIGURATION = (
 )
 
 
-def _text(*names: str) -> tuple[tuple[str, str], ...]:
+def _string_columns(*names: str) -> tuple[tuple[str, str], ...]:
     return tuple((name, "string") for name in names)
 
 
@@ -73,14 +78,14 @@ def of_gateways(
     """Declare a stub for a procedure that only gateways can run, so that the engine lists it."""
 
     def refuse(root: GraphReads, arguments: Row) -> list[Row]:
-        raise _not_by_itself(name)
+        raise _not_standalone_error(name)
 
     return Procedure(
         name, inputs, outputs, refuse, defaults=defaults, description=text, of_gateways=True
     )
 
 
-def _not_by_itself(name: str) -> CypherArgumentError:
+def _not_standalone_error(name: str) -> CypherArgumentError:
     return CypherArgumentError(
         f"CALL {name}(...) must be a statement by itself, sent over Bolt. YIELD, WHERE and "
         "RETURN may follow, but no clause that uses the graph."
@@ -90,7 +95,7 @@ def _not_by_itself(name: str) -> CypherArgumentError:
 def _metadata(call: Call, arguments: Row) -> list[Row]:
     """Answer ``tx.getMetaData`` in a trigger. Gateways answer it for clients."""
     if (metadata := call.budget.caller.metadata) is None:
-        raise _not_by_itself("tx.getMetaData")
+        raise _not_standalone_error("tx.getMetaData")
     return [(metadata,)]
 
 
@@ -110,10 +115,10 @@ _UPGRADED = "The servers raise the format of their data by themselves: see SHOW 
 _SECTIONS = ("GRAPH COUNTS", "TOKENS", "QUERIES")
 
 
-def _retrieve(root: GraphReads, arguments: Row) -> list[Row]:
+def _retrieve_stats(root: GraphReads, arguments: Row) -> list[Row]:
     section = (arguments[0] or "").upper()
     if section == "GRAPH COUNTS":
-        return [(section, _counts(root))]
+        return [(section, _graph_counts(root))]
     if section == "TOKENS":
         tokens = {"labels": root.labels(), "relationshipTypes": root.types()}
         return [(section, {**tokens, "propertyKeys": root.keys()})]
@@ -124,7 +129,7 @@ def _retrieve(root: GraphReads, arguments: Row) -> list[Row]:
     )
 
 
-def _counts(root: GraphReads) -> dict[str, Any]:
+def _graph_counts(root: GraphReads) -> dict[str, Any]:
     nodes = [{"label": label, "count": root.label_count(label)} for label in root.labels()]
     types = [{"relationshipType": t, "count": root.type_count(t)} for t in root.types()]
     indexes = [
@@ -160,17 +165,18 @@ _MEMGRAPH = {
 }
 
 
-def _type(name: str) -> str:
+def _memgraph_type(name: str) -> str:
     return "List" if name.startswith("LIST") else _MEMGRAPH.get(name, "Any")
 
 
 def _properties(group: SchemaGroup) -> list[dict[str, Any]]:
-    found = []
+    """Describe a group's properties for SHOW SCHEMA INFO."""
+    descriptions = []
     for key, types in sorted(group.properties.items()):
         names = Counter[str]()
         for name, count in types.items():
-            names[_type(name)] += count
-        found.append(
+            names[_memgraph_type(name)] += count
+        descriptions.append(
             {
                 "key": key,
                 "count": types.total(),
@@ -178,26 +184,26 @@ def _properties(group: SchemaGroup) -> list[dict[str, Any]]:
                 "types": [{"type": name, "count": count} for name, count in sorted(names.items())],
             }
         )
-    return found
+    return descriptions
 
 
 def schema_info(call: Call, arguments: Row) -> Iterable[Chunk]:
     """SHOW SCHEMA INFO: one row with a JSON text, as Memgraph's tools read it."""
     root = call.root
-    found = survey(call.root, call.budget)
+    counts = survey(call.root, call.budget)
     nodes = [
         {"labels": list(g.labels), "count": g.count, "properties": _properties(g)}
-        for g in found.nodes
+        for g in counts.nodes
     ]
     edges = [
         {
             "type": name,
-            "start_node_labels": list(found.nodes[source].labels),
-            "end_node_labels": list(found.nodes[target].labels),
+            "start_node_labels": list(counts.nodes[source].labels),
+            "end_node_labels": list(counts.nodes[target].labels),
             "count": group.count,
             "properties": _properties(group),
         }
-        for (name, source, target), group in sorted(found.connections.items())
+        for (name, source, target), group in sorted(counts.connections.items())
     ]
     indexes = [
         {
@@ -224,7 +230,7 @@ def schema_info(call: Call, arguments: Row) -> Iterable[Chunk]:
     yield Chunk({"schema": Vector.objects([json.dumps(schema)], Kind.STRING)}, 1)
 
 
-_TYPED = (
+_PROPERTY_COLUMNS = (
     ("propertyName", "string"),
     ("propertyTypes", "list of string"),
     ("mandatory", "boolean"),
@@ -232,18 +238,19 @@ _TYPED = (
     ("totalObservations", "integer"),
 )
 # The type names that differ between Memgraph's SHOW SCHEMA INFO and its ``schema.*`` procedures.
-_NAMED = {"Integer": "Int", "List": "List[Any]", "ZonedDateTime": "DateTime"}
+_PROCEDURE_TYPE_NAMES = {"Integer": "Int", "List": "List[Any]", "ZonedDateTime": "DateTime"}
 
 
-def _typed(group: SchemaGroup, required: Collection[str] = ()) -> Iterable[Row]:
+def _property_rows(group: SchemaGroup, required: Collection[str] = ()) -> Iterable[Row]:
+    """Yield a row of ``_PROPERTY_COLUMNS`` for each property of a group of entities."""
     for key, types in sorted(group.properties.items()):
-        names = {_NAMED.get(name, name) for name in map(_type, types)}
+        names = {_PROCEDURE_TYPE_NAMES.get(name, name) for name in map(_memgraph_type, types)}
         yield key, sorted(names), key in required, types.total(), group.count
     if not group.properties:
         yield "", [], False, 0, group.count
 
 
-def _chosen(config: Mapping[str, Any] | None, names: Collection[str], what: str) -> bool:
+def _passes_filters(config: Mapping[str, Any] | None, names: Collection[str], what: str) -> bool:
     """Whether ``names`` pass the include and exclude filters. ``what`` is "Labels" or "Rels"."""
     wanted, unwanted = ((config or {}).get(f"{verb}{what}") for verb in ("include", "exclude"))
     return (not wanted or not set(wanted).isdisjoint(names)) and set(names).isdisjoint(
@@ -252,6 +259,7 @@ def _chosen(config: Mapping[str, Any] | None, names: Collection[str], what: str)
 
 
 def _node_types(call: Call, arguments: Row) -> Iterable[Chunk]:
+    """Run Memgraph's ``schema.node_type_properties``."""
     if {"includeRels", "excludeRels"} & (arguments[0] or {}).keys():
         raise CypherArgumentError(
             "The options includeRels and excludeRels are not supported for nodes. Use "
@@ -259,42 +267,45 @@ def _node_types(call: Call, arguments: Row) -> Iterable[Chunk]:
         )
     rows: list[Row] = []
     for group in survey(call.root, call.budget).nodes:
-        if _chosen(arguments[0], group.labels, "Labels"):
+        if _passes_filters(arguments[0], group.labels, "Labels"):
             name = "".join(f":`{label}`" for label in group.labels)
             rules = [rule for one in group.labels for rule in call.root.constraints_on(NODE, one)]
             keys = [key for rule in rules if rule.kind in (EXISTS, KEY) for key in rule.properties]
-            rows += [(name, list(group.labels), *found) for found in _typed(group, keys)]
+            rows += [(name, list(group.labels), *found) for found in _property_rows(group, keys)]
     yield chunk_of(_NODE_TYPES, rows)
 
 
 def _relationship_types(call: Call, arguments: Row) -> Iterable[Chunk]:
-    found = survey(call.root, call.budget)
+    """Run Memgraph's ``schema.rel_type_properties``."""
+    counts = survey(call.root, call.budget)
     rows: list[Row] = []
-    for (name, source, target), group in sorted(found.connections.items()):
-        ends = (list(found.nodes[source].labels), list(found.nodes[target].labels))
-        if _chosen(arguments[0], ends[0], "Labels") and _chosen(arguments[0], (name,), "Rels"):
-            rows += [(f":`{name}`", *ends, *each) for each in _typed(group)]
+    for (name, source, target), group in sorted(counts.connections.items()):
+        ends = (list(counts.nodes[source].labels), list(counts.nodes[target].labels))
+        if _passes_filters(arguments[0], ends[0], "Labels") and _passes_filters(
+            arguments[0], (name,), "Rels"
+        ):
+            rows += [(f":`{name}`", *ends, *each) for each in _property_rows(group)]
     yield chunk_of(_RELATIONSHIP_TYPES, rows)
 
 
-_NODE_TYPES = (("nodeType", "string"), ("nodeLabels", "list of string"), *_TYPED)
+_NODE_TYPES = (("nodeType", "string"), ("nodeLabels", "list of string"), *_PROPERTY_COLUMNS)
 _RELATIONSHIP_TYPES = (
     ("relType", "string"),
     ("sourceNodeLabels", "list of string"),
     ("targetNodeLabels", "list of string"),
-    *_TYPED,
+    *_PROPERTY_COLUMNS,
 )
-_KILLED = _text("connectionId", "username", "message")
-_INFO = _text("id", "name", "creationDate")
+_KILLED = _string_columns("connectionId", "username", "message")
+_INFO = _string_columns("id", "name", "creationDate")
 _SECTION = (("section", "string"),)
 _CONFIG = (("config", "map"),)
 _DONE = (("section", "string"), ("success", "boolean"), ("message", "string"))
 _SETTINGS = (
-    *_text("name", "description", "value"),
+    *_string_columns("name", "description", "value"),
     ("dynamic", "boolean"),
-    *_text("defaultValue", "startupValue"),
+    *_string_columns("defaultValue", "startupValue"),
     ("explicitlySet", "boolean"),
-    *_text("validValues"),
+    *_string_columns("validValues"),
 )
 
 TOOL_PROCEDURES: Procedures = by_name(
@@ -302,7 +313,7 @@ TOOL_PROCEDURES: Procedures = by_name(
     Procedure("dbms.info", (), _INFO, compute=_info("system"), description="The id of the system."),
     Procedure(
         "dbms.listConfig",
-        _text("searchString"),
+        _string_columns("searchString"),
         _SETTINGS,
         _list_config,
         defaults=("",),
@@ -311,35 +322,35 @@ TOOL_PROCEDURES: Procedures = by_name(
     Procedure(
         "dbms.listCapabilities",
         (),
-        (*_text("name", "description"), ("value", "any")),
+        (*_string_columns("name", "description"), ("value", "any")),
         lambda root, arguments: [],
         description="Capabilities that plug-ins have registered: none, as in Neo4j.",
     ),
     Procedure(
         "dbms.queryJmx",
-        _text("query"),
-        (*_text("name", "description"), ("attributes", "map")),
+        _string_columns("query"),
+        (*_string_columns("name", "description"), ("attributes", "map")),
         _query_jmx,
         description="Beans of a Java virtual machine: there are none. Metrics are at /metrics.",
     ),
     Procedure(
         "dbms.upgradeStatus",
         (),
-        _text("status", "description", "resolution"),
+        _string_columns("status", "description", "resolution"),
         lambda root, arguments: [("CURRENT", _UPGRADED, "Nothing needs to be done.")],
         description="Whether dbms.upgrade() must be called after an upgrade: never.",
     ),
     Procedure(
         "dbms.upgrade",
         (),
-        _text("status", "upgradeResult"),
+        _string_columns("status", "upgradeResult"),
         lambda root, arguments: [("CURRENT", "Success")],
         description=f"Does nothing. {_UPGRADED}",
     ),
     *(
         Procedure(
             f"db.create{what}",
-            _text(f"new{what}"),
+            _string_columns(f"new{what}"),
             (),
             _checked_name,
             description="Checks a name. It needs no creation: it exists once something has it.",
@@ -350,7 +361,7 @@ TOOL_PROCEDURES: Procedures = by_name(
         "db.stats.retrieve",
         _SECTION + _CONFIG,
         (("section", "string"), ("data", "map")),
-        _retrieve,
+        _retrieve_stats,
         defaults=({},),
         description="Counts of the graph (GRAPH COUNTS) or its names (TOKENS).",
     ),
@@ -388,20 +399,20 @@ TOOL_PROCEDURES: Procedures = by_name(
     of_gateways(
         "dbms.listConnections",
         (),
-        _text("connectionId", "connectTime", "connector", "username", "userAgent")
-        + _text("serverAddress", "clientAddress"),
+        _string_columns("connectionId", "connectTime", "connector", "username", "userAgent")
+        + _string_columns("serverAddress", "clientAddress"),
         "The user's connections to all servers; for administrators, those of all users.",
     ),
     of_gateways(
         "rayft.changes.wait",
         (("from", "string"), ("seconds", "number")),
-        (*_text("newest", "bookmark"), ("waited", "float")),
+        (*_string_columns("newest", "bookmark"), ("waited", "float")),
         "Waits for a change after an identifier, and returns the newest identifier.",
     ),
     of_gateways(
         "rayft.cluster.events",
         (),
-        _text("time", "event")
+        _string_columns("time", "event")
         + tuple((name, "integer") for name in ("server", "term", "observer")),
         "The recent elections, losses and restarts of servers.",
     ),
@@ -409,14 +420,14 @@ TOOL_PROCEDURES: Procedures = by_name(
         "rayft.cluster.jobs",
         (),
         (
-            *_text("id", "kind", "name", "database"),
+            *_string_columns("id", "kind", "name", "database"),
             ("group", "integer"),
             ("state", "string"),
             ("healthy", "boolean"),
             ("last_success", "string"),
             ("lag_seconds", "float"),
             ("set_aside", "integer"),
-            *_text("detail", "last_error", "last_error_time", "last_report"),
+            *_string_columns("detail", "last_error", "last_error_time", "last_report"),
             ("expected_seconds", "integer"),
             ("problems", "list of string"),
         ),
@@ -426,7 +437,7 @@ TOOL_PROCEDURES: Procedures = by_name(
         "rayft.cluster.replicas",
         (),
         (
-            *_text("id", "database", "user", "process", "state"),
+            *_string_columns("id", "database", "user", "process", "state"),
             ("lag_seconds", "float"),
             ("lag_entries", "integer"),
         ),
@@ -434,11 +445,11 @@ TOOL_PROCEDURES: Procedures = by_name(
     ),
     of_gateways(
         "rayft.cluster.forgetJob",
-        _text("job"),
-        _text("id"),
+        _string_columns("job"),
+        _string_columns("id"),
         "Forgets the jobs with this id or name, until they report again.",
     ),
-    of_gateways("dbms.killConnection", _text("id"), _KILLED, "Closes a connection."),
+    of_gateways("dbms.killConnection", _string_columns("id"), _KILLED, "Closes a connection."),
     of_gateways(
         "dbms.killConnections", (("ids", "list of string"),), _KILLED, "Closes connections."
     ),

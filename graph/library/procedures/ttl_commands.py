@@ -1,4 +1,9 @@
-"""Implements ENABLE, STOP, DISABLE and SHOW TTL, and the TTL statements of DUMP DATABASE."""
+"""Implements ENABLE, STOP, DISABLE and SHOW TTL, and the TTL statements of DUMP DATABASE.
+
+With TTL (time to live), expired nodes and relationships are deleted on a schedule
+(``storage/ttl.py``). ``ENABLE TTL EVERY '1d' AT '03:00:00'`` arrives here as the action "create"
+with the options ``{"every": 86400, "at": "03:00:00"}``.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -24,29 +29,34 @@ _ENTITIES_PER_CHECK: Final = 1_024  # between two looks at the deadline
 _DAY_SECONDS: Final = PERIOD_UNITS["d"]
 
 
-def ttl_write_set(action: str, given: Mapping[str, Any], schema: Schema, now: Moment) -> WriteSet:
+def ttl_write_set(action: str, options: Mapping[str, Any], schema: Schema, now: Moment) -> WriteSet:
     """Translate a TTL command (``parser/ttl.py``) to a write set; empty if nothing changes."""
     before = schedule_of(schema)
     after = None
     if action == "create":
-        after = _enabled(before, given, epoch_nanos(now) // NANOS_PER_SECOND)
+        after = _enabled_schedule(before, options, epoch_nanos(now) // NANOS_PER_SECOND)
     elif action == "stop" and before is not None:
         after = replace(before, is_stopped=True)
     return WriteSet() if after == before else write_schedule(after)
 
 
-def _enabled(before: Schedule | None, given: Mapping[str, Any], now: int) -> Schedule:
-    at = given.get("at", "")
-    period = given.get("every", _DAY_SECONDS if at else 1)
+def _enabled_schedule(
+    before: Schedule | None, options: Mapping[str, Any], now_seconds: int
+) -> Schedule:
+    """Return the schedule that ENABLE TTL asks for. ``before`` is the present one, if any."""
+    time_of_day = options.get("at", "")
+    period = options.get("every", _DAY_SECONDS if time_of_day else 1)
     # Keep an unchanged schedule. Otherwise a program that sends ENABLE TTL at every start could
     # postpone the next run indefinitely.
-    if before is not None and (not given or (period, at) == (before.period_seconds, before.at)):
+    if before is not None and (
+        not options or (period, time_of_day) == (before.period_seconds, before.at)
+    ):
         return replace(before, is_stopped=False)
-    start = now
-    if at:
-        hours, minutes, seconds = map(int, at.split(":"))
-        start = now - now % _DAY_SECONDS + 3_600 * hours + 60 * minutes + seconds
-    return Schedule(period, Schedule(period, start).next_run(now), at)
+    start = now_seconds
+    if time_of_day:
+        hours, minutes, seconds = map(int, time_of_day.split(":"))
+        start = now_seconds - now_seconds % _DAY_SECONDS + 3_600 * hours + 60 * minutes + seconds
+    return Schedule(period, Schedule(period, start).next_run(now_seconds), time_of_day)
 
 
 def ttl_statements(schema: Schema) -> list[str]:
@@ -60,6 +70,7 @@ def ttl_statements(schema: Schema) -> list[str]:
 
 
 def _period_text(seconds: int) -> str:
+    """Format a period as EVERY takes it, such as ``1h30m``."""
     text = ""
     for unit, length in PERIOD_UNITS.items():
         count, seconds = divmod(seconds, length)

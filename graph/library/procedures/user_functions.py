@@ -36,7 +36,7 @@ from rayft.graph.values.values import PLAIN_TYPES
 from rayft.graph.values.vector import Chunk
 
 # The number of a procedure's rows in one chunk.
-_ROWS = 1_000  # tuning only; tests vary it from 1 to 16
+_ROWS_PER_CHUNK = 1_000  # tuning only; tests vary it from 1 to 16
 # Limits the nesting of a value, which may be cyclic.
 _DEPTH_MAX = 100
 _INTEGERS = range(-(1 << 63), 1 << 63)
@@ -68,6 +68,8 @@ def user_function(
     def run(context: Context, *arguments: Any) -> Any:
         context.budget.require(right, called)
         context.before_outside_effect()
+        # The function's queries need a whole version of the graph, not these lighter stand-ins. The
+        # error asks the engine for one.
         if reads_graph and isinstance(context.root, Overlay | RecordedReads):
             raise NeedsRootError
         values = tuple(python_value(argument, context.root) for argument in arguments)
@@ -97,15 +99,15 @@ def user_procedure(
 ) -> Procedure:
     """Wrap a user's procedure, whose rows are streamed. See ``Procedure`` for the arguments."""
 
-    def compute(given: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-        if given.changes is not None:
-            given.changes.flush()
-            given.execution.context.before_outside_effect()
-        values = tuple(python_value(argument, given.root) for argument in arguments)
+    def compute(procedure_call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
+        if procedure_call.changes is not None:
+            procedure_call.changes.flush()
+            procedure_call.execution.context.before_outside_effect()
+        values = tuple(python_value(argument, procedure_call.root) for argument in arguments)
         rows: list[list[Any]] = []
-        for row in call(given, values):
+        for row in call(procedure_call, values):
             rows.append([cypher_value(name, value) for value in row])
-            if len(rows) >= _ROWS:
+            if len(rows) >= _ROWS_PER_CHUNK:
                 yield chunk_of(outputs, rows, tighten)
                 rows = []
         yield chunk_of(outputs, rows, tighten)

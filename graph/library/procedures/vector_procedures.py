@@ -2,6 +2,9 @@
 
 This module checks their arguments, waits until the index is filled, and turns the hits into rows.
 ``storage/search/nearest.py`` runs the search.
+
+It also has the hidden procedures behind the SEARCH clause, and helpers that the full-text and the
+ranked searches share. ``entity`` is "node" or "relationship", and names the result column.
 """
 
 from collections.abc import Callable
@@ -112,7 +115,7 @@ def _check_dimensions(name: str, index: VectorIndex, count: int) -> None:
         )
 
 
-def _query(entity: str) -> Procedure:
+def _query_procedure(entity: str) -> Procedure:
     name = "db.index.vector.query" + ("Nodes" if entity == NODE else "Relationships")
     return Procedure(
         name,
@@ -127,7 +130,7 @@ def _query(entity: str) -> Procedure:
     )
 
 
-def _write(name: str, arguments: tuple[str, ...]) -> Procedure:
+def _setter_procedure(name: str, arguments: tuple[str, ...]) -> Procedure:
     """Describe a procedure that sets a vector, which the parser rewrites to a SET."""
     kinds = ("relationship" if arguments[0] == "relationship" else "node", "string", "any")
     inputs = tuple(zip(arguments, kinds, strict=True))
@@ -135,10 +138,12 @@ def _write(name: str, arguments: tuple[str, ...]) -> Procedure:
     return Procedure(name, inputs, (), run=lambda root, values: (), description=text)
 
 
-_QUERIES: Procedures = {each.name: each for each in (_query(NODE), _query(RELATIONSHIP))}
+_QUERIES: Procedures = {
+    each.name: each for each in (_query_procedure(NODE), _query_procedure(RELATIONSHIP))
+}
 VECTOR_PROCEDURES: Procedures = {
     **_QUERIES,
-    **{name: _write(name, arguments) for name, arguments in VECTOR_WRITES.items()},
+    **{name: _setter_procedure(name, arguments) for name, arguments in VECTOR_WRITES.items()},
 }
 
 
@@ -185,7 +190,7 @@ def search_vector(index: VectorIndex, query: Any) -> Floats:
     return vector
 
 
-def _search(entity: str, name: str) -> Procedure:
+def _search_clause_procedure(entity: str, name: str) -> Procedure:
     """The procedure to which the parser rewrites SEARCH (``parser/clauses/search.py``)."""
 
     def search(call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
@@ -196,6 +201,8 @@ def _search(entity: str, name: str) -> Procedure:
                 f"The vector index '{index_name}' on {entity}s does not exist.",
                 code="Neo.ClientError.Schema.IndexNotFound",
             )
+        # ``tests`` has a (property, operator, value) for each condition in the WHERE of SEARCH. The
+        # index's first property is the vector, and only the others can be tested.
         for key, _, _ in tests:
             if key not in index.info.properties[1:]:
                 raise SchemaError(
@@ -239,8 +246,8 @@ def _search(entity: str, name: str) -> Procedure:
 
 # The internal procedures behind the SEARCH clause. SHOW PROCEDURES does not list them.
 SEARCH_PROCEDURES: Procedures = {
-    SEARCH_NODES: _search(NODE, SEARCH_NODES),
-    SEARCH_RELATIONSHIPS: _search(RELATIONSHIP, SEARCH_RELATIONSHIPS),
+    SEARCH_NODES: _search_clause_procedure(NODE, SEARCH_NODES),
+    SEARCH_RELATIONSHIPS: _search_clause_procedure(RELATIONSHIP, SEARCH_RELATIONSHIPS),
 }
 # The procedures of this module that search an index. They have no side effects.
 VECTOR_SEARCHES: Procedures = {**_QUERIES, **SEARCH_PROCEDURES}

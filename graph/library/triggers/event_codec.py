@@ -11,6 +11,10 @@ ids follow in lists. An update or a deleted entity is the number of its fields, 
 
 Consecutive updates of one label or property mostly have equally long bytes with the same layout.
 Such a *run* is decoded as a matrix with a row for each event.
+
+The server calls ``encode_events`` at a commit, and ``decode_events`` when the trigger runs. The
+*rank* of an update is its position among the updates of its kind, and a value's *tag* is its first
+byte, which names its type.
 """
 
 import struct
@@ -35,35 +39,36 @@ from rayft.graph.values.vector import Kind, Vector
 
 # Under this key, ``Events`` in a backlog list the bytes of the transaction's metadata.
 METADATA: Final = ("transaction", "metadata")
-_ENCODED: Final = (*KINDS, METADATA)
+_KINDS_BY_NUMBER: Final = (*KINDS, METADATA)
 _IDS_PER_LIST: Final = 1_024
 # The fewest events that are decoded as a run.
 _RUN_MIN: Final = 64  # tuning only; tests vary it from 2 to 4
 # The types, besides dates, of which all values with one tag are equally long.
-_FIXED: Final = frozenset((type(None), bool, int, float))
+_FIXED_WIDTH_TYPES: Final = frozenset((type(None), bool, int, float))
 # For each kind of number: its tag, and the layout of the bytes that follow.
 _NUMBERS: Final = {Kind.INT: (encode_value(0)[0], "<i8"), Kind.FLOAT: (encode_value(0.0)[0], "<f8")}
 
 
 def encode_events(events: Events) -> bytes:
+    """Encode a transaction's events in the format that the module's docstring describes."""
     out = bytearray()
-    for kind, listed in events.items():
-        write_value(out, [_ENCODED.index(kind), len(listed)])
-        if isinstance(listed, Updates):
-            rows = in_rank_order([*map(_encoded_updates, listed.columns)], listed.columns)
+    for kind, kind_events in events.items():
+        write_value(out, [_KINDS_BY_NUMBER.index(kind), len(kind_events)])
+        if isinstance(kind_events, Updates):
+            rows = in_rank_order([*map(_encoded_updates, kind_events.columns)], kind_events.columns)
             out += b"".join(rows.to_list())
         elif kind[1] in (UPDATE, DELETE):
-            for event in listed:
-                fields = event if kind[1] == UPDATE else _fields(event)
+            for event in kind_events:
+                fields = event if kind[1] == UPDATE else _deleted_entity_fields(event)
                 for value in (len(fields), *fields):
                     write_value(out, value)
         else:
-            for start in range(0, len(listed), _IDS_PER_LIST):
-                write_value(out, listed[start : start + _IDS_PER_LIST])
+            for start in range(0, len(kind_events), _IDS_PER_LIST):
+                write_value(out, kind_events[start : start + _IDS_PER_LIST])
     return bytes(out)
 
 
-def _fields(entity: Node | Relationship) -> list[Any]:
+def _deleted_entity_fields(entity: Node | Relationship) -> list[Any]:
     properties = [each for pair in entity.items() for each in pair]
     if isinstance(entity, Node):
         return [entity.id, list(entity.labels), *properties]
@@ -89,6 +94,7 @@ def _encoded_values(values: Vector) -> list[bytes]:
     data = None
     if nulls.all():
         return [encode_value(None)] * len(values)
+    # Numbers and dates without nulls have a fixed width, and are encoded all at once.
     if values.kind in _NUMBERS and not nulls.any():
         tag, layout = _NUMBERS[values.kind]
         records = np.empty(len(values), [("tag", "u1"), ("number", layout)])
@@ -109,19 +115,19 @@ def decode_events(data: bytes) -> Events:
     try:
         while position < len(data):
             (number, count), position = read_value(data, position)
-            kind = _ENCODED[number]
+            kind = _KINDS_BY_NUMBER[number]
             if kind[1] == UPDATE:
                 events[kind], position = _read_updates(data, position, count)
                 continue
-            listed = events[kind] = []
-            while len(listed) < count:
+            kind_events = events[kind] = []
+            while len(kind_events) < count:
                 if kind[1] == DELETE:
                     fields, bounds = _read_fields(data, position)
-                    listed.append(_entity(kind[0], fields))
+                    kind_events.append(_deleted_entity(kind[0], fields))
                     position = bounds[-1]
                 else:
                     values, position = read_value(data, position)
-                    listed += values
+                    kind_events += values
     except (struct.error, ValueError, IndexError, TypeError) as error:
         raise CorruptionError(f"the events of a trigger are damaged: {error!r}") from error
     return events
@@ -139,9 +145,9 @@ def _read_fields(data: bytes, position: int) -> tuple[tuple[Any, ...], list[int]
     return tuple(fields), bounds
 
 
-def _entity(entity: str, fields: tuple[Any, ...]) -> Node | Relationship:
-    first = 2 if entity == NODE else 4
-    properties = dict(zip(fields[first::2], fields[first + 1 :: 2], strict=True))
+def _deleted_entity(entity: str, fields: tuple[Any, ...]) -> Node | Relationship:
+    first_property = 2 if entity == NODE else 4
+    properties = dict(zip(fields[first_property::2], fields[first_property + 1 :: 2], strict=True))
     if entity == NODE:
         return Node(fields[0], tuple(fields[1]), properties)
     return Relationship(fields[0], fields[1], fields[2], fields[3], properties)
@@ -186,7 +192,7 @@ def _run_at(
     width = offsets[-1]
     rows = min(rows_max, (len(data) - start) // width)
     matrix = np.frombuffer(data, np.uint8, rows * width, start).reshape(rows, width)
-    other_types = set(map(type, (fields[0], *fields[2:]))) - _FIXED
+    other_types = set(map(type, (fields[0], *fields[2:]))) - _FIXED_WIDTH_TYPES
     if other_types and other_types != {driver.Date}:
         return matrix[:0]
     # The number of fields, the name and all tags must be equal.

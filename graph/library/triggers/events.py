@@ -10,6 +10,11 @@ Rayft's own tools record their progress in nodes called *import checkpoints*, wh
 A checkpoint has exactly one label, and only the tool's property keys. Any client can create such a
 node. To keep data from bypassing triggers that way, a node that turns into a checkpoint counts as
 deleted, and a checkpoint that turns into an ordinary node counts as created.
+
+The entry point is ``EventFinder.events``, which the server calls for each trigger at a commit. A
+*kind* is a pair such as ``("node", "update")``. ``Touched`` lists the write set's *steps* (its
+operations) of each kind, and a step has one *row* for each entity that it changes. ``SET n.age =
+31`` on node 7 gives ``{("node", "update"): [(7, "age", 30, 31)]}``.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -83,35 +88,45 @@ class EventFinder:
         self._has_checkpoints = bool(
             import_checkpoint_count(before) or import_checkpoint_count(after)
         )
-        self._disguised = self._disguises() if self._has_checkpoints else {}
+        self._checkpoint_conversions = (
+            self._find_checkpoint_conversions() if self._has_checkpoints else {}
+        )
 
     def events(self, needs: Sequence[Kind], fired_by: Sequence[Kind]) -> Events | None:
         """Return the events of the kinds ``needs``, or None if no event has a kind in ``fired_by``.
 
         For the kinds that are not needed, the search ends at the first event.
         """
-        events = {kind: self._all(kind) for kind in needs}
-        if not any(events[kind] if kind in events else self._has(kind) for kind in fired_by):
+        events = {kind: self._events_of_kind(kind) for kind in needs}
+        if not any(events[kind] if kind in events else self._has_event(kind) for kind in fired_by):
             return None
         return {kind: listed for kind, listed in events.items() if listed}
 
-    def _all(self, kind: Kind) -> Any:
+    def _events_of_kind(self, kind: Kind) -> Any:
+        """Return all events of one kind, in the form that ``Events`` describes."""
         entity, event = kind
         if event != UPDATE:
-            return self._entities(kind) if event == DELETE else self._ids(kind)
+            return self._read_entities(kind) if event == DELETE else self._entity_ids(kind)
         self._charge(kind)
         if self._has_many_updates(entity):
-            return Updates(chain(self._update_columns(entity), self._initial_columns(entity)))
-        updates = {(id, name, len(rest)): (id, name, *rest) for id, name, *rest in self._rows(kind)}
-        return [*updates.values(), *self._initial_rows(entity)]
+            return Updates(
+                chain(self._update_columns(entity), self._creation_update_columns(entity))
+            )
+        # Several steps may set the same property, so keep one event. The tuple's length tells a
+        # label from a property of the same name.
+        updates = {
+            (id, name, len(rest)): (id, name, *rest)
+            for id, name, *rest in self._update_events(kind)
+        }
+        return [*updates.values(), *self._creation_update_events(entity)]
 
-    def _has(self, kind: Kind) -> bool:
+    def _has_event(self, kind: Kind) -> bool:
         entity, event = kind
         if event != UPDATE:
-            return bool(self._ids(kind))
+            return bool(self._entity_ids(kind))
         if self._has_many_updates(entity):
-            return any(chain(self._update_columns(entity), self._initial_columns(entity)))
-        return any(self._rows(kind)) or bool(self._initial_rows(entity))
+            return any(chain(self._update_columns(entity), self._creation_update_columns(entity)))
+        return any(self._update_events(kind)) or bool(self._creation_update_events(entity))
 
     def _charge(self, kind: Kind) -> int:
         """Charge the memory for an event in each row of one kind, and return the number of rows."""
@@ -122,21 +137,21 @@ class EventFinder:
 
     # creations and deletions
 
-    def _ids(self, kind: Kind) -> list[int]:
+    def _entity_ids(self, kind: Kind) -> list[int]:
         """The entities that were created and still exist, or that existed and were deleted."""
         entity, event = kind
         root = self._after if event == CREATE else self._before
         if is_many(self._charge(kind)):
             column = self._touched.ids(kind)
             ids = column[alive(root, entity, column) & ~self._are_checkpoints(root, entity, column)]
-            return [*ids.tolist(), *self._disguised.get(kind, ())]
+            return [*ids.tolist(), *self._checkpoint_conversions.get(kind, ())]
         existing = filter(_existence(root, entity), self._touched.id_list(kind))
         ordinary = [id for id in existing if not self._is_checkpoint(root, entity, id)]
-        return [*ordinary, *self._disguised.get(kind, ())]
+        return [*ordinary, *self._checkpoint_conversions.get(kind, ())]
 
-    def _entities(self, kind: Kind) -> list[Any]:
+    def _read_entities(self, kind: Kind) -> list[Any]:
         """Read the distinct entities that were created or deleted, with their properties."""
-        ids = [*dict.fromkeys(self._ids(kind))]
+        ids = [*dict.fromkeys(self._entity_ids(kind))]
         root = self._after if kind[1] == CREATE else self._before
         read = root.nodes if kind[0] == NODE else root.relationships
         entities: list[Any] = []
@@ -151,6 +166,7 @@ class EventFinder:
     # updates
 
     def _has_many_updates(self, entity: str) -> bool:
+        """Whether the updates are so many that reading them as columns is faster."""
         touched = self._touched
         creations = touched.steps((entity, CREATE)) if self._creations_update else ()
         rows = touched.rows((entity, UPDATE)) + (touched.rows((entity, CREATE)) if creations else 0)
@@ -159,7 +175,7 @@ class EventFinder:
         keys = touched.keys(entity).union(*[step.properties for step in creations])
         return is_many(rows, len(keys) + len(touched.labels()))
 
-    def _rows(self, kind: Kind) -> Iterator[tuple[Any, ...]]:
+    def _update_events(self, kind: Kind) -> Iterator[tuple[Any, ...]]:
         """Yield an event for each row of the steps whose label or property has changed."""
         entity = kind[0]
         before = self._before
@@ -183,15 +199,18 @@ class EventFinder:
                     self._budget.charge(value_bytes(old) + value_bytes(new))
                     yield (id, name, new) if is_label else (id, name, old, new)
 
-    def _initial_rows(self, entity: str) -> list[tuple[Any, ...]]:
-        created = self._entities((entity, CREATE)) if self._creations_update else ()
+    def _creation_update_events(self, entity: str) -> list[tuple[Any, ...]]:
+        """With ``creations_update``, list each label and property of a new entity as an update."""
+        created = self._read_entities((entity, CREATE)) if self._creations_update else ()
         return [update for each in created for update in _as_updates(each)]
 
     def _update_columns(self, entity: str) -> Iterator[UpdateColumn]:
+        """Yield the same updates as ``_update_events``, but as columns."""
         before = self._before
         after = self._after
         self._budget.before_rows(self._touched.rows((entity, UPDATE)))
         for cells in self._touched.cells(entity):
+            # Leave out the nodes that are checkpoints both before and after.
             is_checkpoint = self._are_checkpoints(before, entity, cells.ids)
             is_checkpoint[is_checkpoint] = self._are_checkpoints(
                 after, entity, cells.ids[is_checkpoint]
@@ -201,19 +220,19 @@ class EventFinder:
             )
             yield from changed_cells(ordinary, entity, before, after, self._budget)
 
-    def _initial_columns(self, entity: str) -> Iterator[UpdateColumn]:
+    def _creation_update_columns(self, entity: str) -> Iterator[UpdateColumn]:
+        """Yield the same updates as ``_creation_update_events``, but as columns."""
         if self._creations_update:
-            ids = np.array([*dict.fromkeys(self._ids((entity, CREATE)))], np.int64)
+            ids = np.array([*dict.fromkeys(self._entity_ids((entity, CREATE)))], np.int64)
             first_rank = self._touched.rows((entity, UPDATE))
             yield from initial_cells(ids, entity, self._after, first_rank, self._budget)
 
     # checkpoints
 
-    def _disguises(self) -> dict[Kind, list[int]]:
-        """Report updates that turn a node into an import checkpoint, or back, as deletions or
-        creations.
+    def _find_checkpoint_conversions(self) -> dict[Kind, list[int]]:
+        """Find the nodes that updates turned into import checkpoints, or into ordinary nodes.
 
-        Import checkpoints fire no triggers, so such an update could otherwise hide data from them.
+        They are listed as deleted or as created, for the reason in the module's docstring.
         """
         before = self._before
         after = self._after
@@ -243,7 +262,10 @@ class EventFinder:
             if self._has_checkpoints and entity == NODE
             else None
         )
-        return keys is not None and root.node_properties(id).keys() - keys[1] == keys[0]
+        if keys is None:
+            return False
+        required, optional = keys
+        return root.node_properties(id).keys() - optional == required
 
     def _are_checkpoints(self, root: Root, entity: str, ids: IntArray) -> BoolArray:
         are_checkpoints = np.zeros(len(ids), np.bool_)

@@ -2,6 +2,10 @@
 
 The parser turns Memgraph's statements into calls (``parser/triggers.py``). Both families change the
 same definitions, in the write set of their transaction.
+
+This module only manages triggers, and does not run them. Each procedure checks its arguments, and
+passes a change (``Define``, ``Alter``, ``Pause`` or ``Drop``) to ``_apply_changes``. A trigger's
+*backlog* is the queue of committed transactions for which it has yet to run.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -56,7 +60,7 @@ Row = tuple[Any, ...]
 Rows = Callable[..., Iterator[Row]]
 
 
-def _change(call: Call, *changes: TriggerChange) -> None:
+def _apply_changes(call: Call, *changes: TriggerChange) -> None:
     writer_of(call.execution).apply(WriteSet(triggers=changes))
 
 
@@ -65,7 +69,7 @@ def _triggers(call: Call) -> Mapping[str, Trigger]:
     return found
 
 
-def _listed(call: Call) -> list[Trigger]:
+def _listable_triggers(call: Call) -> list[Trigger]:
     """Return all triggers, after checking the user's right to list them.
 
     An empty list needs no privilege, because tools request the list when they connect.
@@ -75,14 +79,20 @@ def _listed(call: Call) -> list[Trigger]:
     return triggers
 
 
-def _owned(call: Call, name: str, definition: TriggerDefinition) -> TriggerDefinition:
+def _validated_definition(
+    call: Call, name: str, definition: TriggerDefinition
+) -> TriggerDefinition:
     """Check a new trigger, and return its definition with the caller as its owner."""
     size = len(name) + len(definition.statement) + sum(map(len, definition.parameters))
     if size > TRIGGER_CHARS_MAX:
         raise too_large(ErrorText(f"A trigger can have at most {TRIGGER_CHARS_MAX} characters."))
     if name not in _triggers(call) and len(_triggers(call)) >= TRIGGERS_MAX:
         raise too_large(ErrorText(f"A database can have at most {TRIGGERS_MAX} triggers."))
-    if not name or not name.isprintable() or _plain(definition.statement) != definition.statement:
+    if (
+        not name
+        or not name.isprintable()
+        or _valid_unicode(definition.statement) != definition.statement
+    ):
         raise CypherArgumentError(
             "A trigger needs a printable name, and a statement that is valid Unicode."
         )
@@ -92,6 +102,7 @@ def _owned(call: Call, name: str, definition: TriggerDefinition) -> TriggerDefin
 
 
 def _new_owner(call: Call, definition: TriggerDefinition) -> str:
+    """Return the caller as a trigger's owner. Raises ``GraphError`` if a token cannot own it."""
     caller = call.budget.caller
     if caller.has_token and not definition.as_invoker:
         raise GraphError(
@@ -105,7 +116,7 @@ def _new_owner(call: Call, definition: TriggerDefinition) -> str:
     return caller.identity
 
 
-def _plain(text: str) -> str:
+def _valid_unicode(text: str) -> str:
     return text.encode(errors="replace").decode()
 
 
@@ -119,29 +130,32 @@ def _create(call: Call, arguments: Row) -> Iterator[Row]:
             f"A trigger named `{name}` exists already. Drop it first, or choose another name.",
             code="Neo.ClientError.Schema.EquivalentSchemaRuleAlreadyExists",
         )
-    _change(call, Define(name, _owned(call, name, TriggerDefinition(*fields))))
+    _apply_changes(
+        call, Define(name, _validated_definition(call, name, TriggerDefinition(*fields)))
+    )
     yield ()
 
 
 def _drop(call: Call, arguments: Row) -> Iterator[Row]:
     name, if_exists = arguments
     if name in _triggers(call):
-        _change(call, Drop(name))
+        _apply_changes(call, Drop(name))
     elif not if_exists:
-        raise _missing(name)
+        raise _missing_trigger_error(name)
     yield ()
 
 
 def _alter(call: Call, arguments: Row) -> Iterator[Row]:
+    """Run ALTER TRIGGER, which changes the owner, or clears the backlog or the errors."""
     name, what = arguments
     if (trigger := _triggers(call).get(name)) is None:
-        raise _missing(name)
+        raise _missing_trigger_error(name)
     owner = _new_owner(call, trigger.definition) if what == "OWNER" else None
-    _change(call, Alter(name, owner, what == "BACKLOG", what == "ERRORS"))
+    _apply_changes(call, Alter(name, owner, what == "BACKLOG", what == "ERRORS"))
     yield ()
 
 
-def _missing(name: str) -> CypherArgumentError:
+def _missing_trigger_error(name: str) -> CypherArgumentError:
     return CypherArgumentError(f"There is no trigger named `{name}`. SHOW TRIGGERS lists them.")
 
 
@@ -159,7 +173,7 @@ def _security(definition: TriggerDefinition) -> str:
 
 def shown_rows(call: Call, arguments: Row) -> Iterator[Row]:
     """The rows of SHOW TRIGGERS."""
-    for trigger in _listed(call):
+    for trigger in _listable_triggers(call):
         definition = trigger.definition
         owner = call.budget.caller.name_of(definition.owner) if definition.owner else None
         yield (
@@ -179,7 +193,7 @@ def shown_rows(call: Call, arguments: Row) -> Iterator[Row]:
 def dumped(call: Call) -> list[str]:
     """The statements that create the triggers again; none for a user who may not list them."""
     try:
-        triggers = _listed(call)
+        triggers = _listable_triggers(call)
     except GraphError:
         return []
     statements = []
@@ -201,17 +215,17 @@ def dumped(call: Call) -> list[str]:
     return statements
 
 
-def _statement(name: str, inputs: tuple[str, ...], rows: Rows) -> Procedure:
+def _statement_procedure(name: str, inputs: tuple[str, ...], rows: Rows) -> Procedure:
     typed = tuple((each, "any") for each in inputs)
     return Procedure(name, typed, (), rows=rows, writes=True, right=Right.ADMINISTER)
 
 
 TRIGGER_PROCEDURES: Final = {
-    CREATE_TRIGGER: _statement(
+    CREATE_TRIGGER: _statement_procedure(
         CREATE_TRIGGER, ("name", "statement", "entity", "event", "after", "invoker"), _create
     ),
-    ALTER_TRIGGER: _statement(ALTER_TRIGGER, ("name", "what"), _alter),
-    DROP_TRIGGER: _statement(DROP_TRIGGER, ("name", "ifExists"), _drop),
+    ALTER_TRIGGER: _statement_procedure(ALTER_TRIGGER, ("name", "what"), _alter),
+    DROP_TRIGGER: _statement_procedure(DROP_TRIGGER, ("name", "ifExists"), _drop),
 }
 
 # --------------------------------------------------------------------- APOC
@@ -263,32 +277,33 @@ def install(
     _check_database(call, database)
     selector, config = (each or {} for each in settings)
     phase = selector.get("phase", "before")
-    given = config.get("params") or {}
+    params = config.get("params") or {}
     name = name or ""
-    if phase not in _APOC_PHASES or not isinstance(given, dict):
+    if phase not in _APOC_PHASES or not isinstance(params, dict):
         raise CypherArgumentError(
             ErrorText(
                 f"The phase of a trigger must be one of {', '.join(_APOC_PHASES)}, and its params "
                 "must be a map."
             )
         )
-    parameters = tuple(encode_value(each) for pair in given.items() for each in pair)
+    parameters = tuple(encode_value(each) for pair in params.items() for each in pair)
     definition = TriggerDefinition(
         statement or "", after_commit=phase != "before", apoc_phase=phase
     )
-    definition = _owned(call, name, replace(definition, parameters=parameters))
+    definition = _validated_definition(call, name, replace(definition, parameters=parameters))
+    # Installing the same definition again only resumes the trigger, and keeps its backlog.
     earlier = _triggers(call).get(name)
     if earlier is None:
-        _change(call, Define(name, definition))
+        _apply_changes(call, Define(name, definition))
     elif earlier.definition == definition:
-        _change(call, Pause(name, False))
+        _apply_changes(call, Pause(name, False))
     elif earlier.backlog:
         raise ConflictError(
             f"The trigger `{name}` has yet to run for {len(earlier.backlog)} transactions, so it "
             "was not replaced. Stop it and try again, or drop it with that backlog."
         )
     else:
-        _change(call, Drop(name), Define(name, definition))
+        _apply_changes(call, Drop(name), Define(name, definition))
     yield _apoc_row(_triggers(call)[name])
 
 
@@ -301,7 +316,7 @@ def install(
 def drop(call: Call, database: str | None, name: str) -> Iterator[Row]:
     _check_database(call, database)
     if (trigger := _triggers(call).get(name)) is not None:
-        _change(call, Drop(name))
+        _apply_changes(call, Drop(name))
         yield _apoc_row(trigger, installed=False)
 
 
@@ -320,7 +335,7 @@ def drop_all(call: Call, database: str | None) -> Iterator[Row]:
 def _pause(call: Call, database: str | None, name: str, *, paused: bool) -> Iterator[Row]:
     _check_database(call, database)
     if name in _triggers(call):
-        _change(call, Pause(name, paused))
+        _apply_changes(call, Pause(name, paused))
         yield _apoc_row(_triggers(call)[name])
 
 

@@ -3,6 +3,10 @@
 Memgraph's predefined variables are in scope everywhere in a statement, even after WITH and inside
 subqueries. Parameters are, too. So each use of such a variable is rewritten as a parameter, and the
 engine then needs to know nothing of triggers.
+
+For example, ``UNWIND createdVertices AS v SET v.new = true`` becomes ``UNWIND $createdVertices AS v
+SET v.new = true``. ``check_definition`` runs when a trigger is created, and ``body_of`` whenever it
+may fire. An *event kind* is a pair such as ``("node", "create")``.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -33,7 +37,7 @@ class Body(NamedTuple):
     """A trigger's rewritten statement, with the events and parameters that it needs."""
 
     text: str  # with parameters in the place of predefined variables
-    fired_by: tuple[Kind, ...]
+    fired_by: tuple[Kind, ...]  # the event kinds that make the trigger run
     needs: tuple[Kind, ...]  # the event kinds from which the trigger's variables are built
     variables: Mapping[str, TriggerVariable]  # the predefined variables that the statement uses
     constants: Mapping[str, Any]  # the parameters given when the trigger was installed
@@ -53,15 +57,19 @@ def body_of(definition: TriggerDefinition) -> Body:
     """
     text = definition.statement
     fired_by = kinds_of(definition.entity, definition.event)
-    known = APOC if definition.apoc_phase else MEMGRAPH
+    predefined = APOC if definition.apoc_phase else MEMGRAPH
     if not definition.apoc_phase:
-        text = _with_parameters(text, known)
-    used = {node.name for node in all_nodes(parse(text)) if isinstance(node, s.Parameter)}
-    variables = {name: known[name] for name in sorted(used & known.keys())}
+        text = _with_parameters(text, predefined)
+    used_parameters = {
+        node.name for node in all_nodes(parse(text)) if isinstance(node, s.Parameter)
+    }
+    variables = {name: predefined[name] for name in sorted(used_parameters & predefined.keys())}
     needs = {kind for variable in variables.values() for kind in variable.kinds}
     for name, variable in variables.items():
         if not set(variable.kinds) <= set(fired_by):
-            offered = [other for other in known if set(known[other].kinds) <= set(fired_by)]
+            offered = [
+                other for other in predefined if set(predefined[other].kinds) <= set(fired_by)
+            ]
             raise _refused(
                 f"The event of this trigger provides no variable `{name}`, only "
                 f"{', '.join(offered)}"
@@ -69,10 +77,10 @@ def body_of(definition: TriggerDefinition) -> Body:
     # the end nodes of deleted relationships may be deleted, too
     if (RELATIONSHIP, DELETE) in needs:
         needs.add((NODE, DELETE))
-    values = list(map(decode_value, definition.parameters))
-    constants = dict(zip(values[::2], values[1::2], strict=True))
+    keys_and_values = list(map(decode_value, definition.parameters))
+    constants = dict(zip(keys_and_values[::2], keys_and_values[1::2], strict=True))
     # Search the text for tx.getMetaData, because it may be called from Cypher inside a string.
-    uses_metadata = _METADATA in used - constants.keys() or "getmetadata" in text.lower()
+    uses_metadata = _METADATA in used_parameters - constants.keys() or "getmetadata" in text.lower()
     return Body(text, fired_by, tuple(sorted(needs)), variables, constants, uses_metadata)
 
 
@@ -105,6 +113,8 @@ def _with_parameters(statement: str, names: Collection[str]) -> str:
             if node.position in ends and node.position not in imports:
                 edits.setdefault(node.position, (ends[node.position], f"${node.name}"))
         elif isinstance(node, s.ProjectionItem) and node.name in names:
+            # ``RETURN createdVertices`` must keep its column's name, so it gets an alias. Giving
+            # such a name to anything else would declare a new variable.
             if node.expression != s.Variable(node.name):
                 raise _declared(node.name)
             if not node.aliased:
@@ -116,6 +126,7 @@ def _with_parameters(statement: str, names: Collection[str]) -> str:
             edits[node.imports[0].position] = ends[node.imports[-1].position], ", ".join(kept)
         elif isinstance(node, _NAMING) and node.variable in names:
             raise _declared(str(node.variable))
+    # Edit from the end of the text, so that the earlier offsets stay valid.
     for start, (end, replacement) in sorted(edits.items(), reverse=True):
         text = text[:start] + replacement + text[end:]
     return text

@@ -7,6 +7,10 @@ somebody iterates over the events.
 As a tuple, an event is ``(id, key, old, new)`` for a property and ``(id, label, was_added)`` for a
 label. Its *rank* is a number that gives its place in the order of the transaction's events. A
 *cell* is one property or label of one entity, and a *page* is a batch of ids.
+
+``events.py`` calls ``changed_cells`` and ``initial_cells``, and collects their columns in an
+``Updates``. For example, ``SET n.age = n.age + 1`` on two nodes gives one ``UpdateColumn`` with the
+name "age", the ids ``[7, 8]``, the old values ``[30, 40]`` and the new values ``[31, 41]``.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -43,6 +47,7 @@ class UpdateColumn(NamedTuple):
     new: Vector
 
     def where(self, mask: BoolArray) -> UpdateColumn:
+        """Return the column with only the events for which ``mask`` is true."""
         if mask.all():
             return self
         rows = np.flatnonzero(mask)
@@ -50,6 +55,7 @@ class UpdateColumn(NamedTuple):
         return UpdateColumn(self.name, self.ids[rows], self.ranks[rows], old, self.new.take(rows))
 
     def events(self) -> list[tuple[Any, ...]]:
+        """Convert the column to one tuple for each event."""
         values = [self.new] if self.old is None else [self.old, self.new]
         return list(zip(self.ids.tolist(), repeat(self.name), *map(boxed, values)))
 
@@ -133,6 +139,7 @@ def initial_cells(
     name_count = key_count + len(root.label_names)
     for start in range(0, len(ids), _PAGE_ROWS):
         page = ids[start : start + _PAGE_ROWS]
+        # Each entity gets a range of ranks, with one rank for each key and label in the catalog.
         ranks = first_rank + name_count * np.arange(start, start + len(page))
         for key, holders in root.keys_held(page, of_nodes=entity == NODE):
             for rows in _pages(page[holders], key, entity, (root,), budget):
@@ -200,10 +207,12 @@ def _differing(old: Vector, new: Vector) -> BoolArray:
     if not both_present.any():
         return differs
     if old.kind is new.kind is Kind.FLOAT:
+        # Compare the bits, so that NaN equals NaN, and 0.0 differs from -0.0.
         differs |= both_present & (old.data.view(np.int64) != new.data.view(np.int64))
     elif old.kind is new.kind is not Kind.OBJECT:
         differs |= both_present & (old.data != new.data)
     else:
+        # Mixed or complex values: decide what arrays can, and compare the rest one by one.
         differs |= both_present & _surely_differing(old, new)
         rows = np.flatnonzero(both_present & ~differs & ~_surely_equal(old, new))
         differs[rows] = list(map(differ, boxed(old.take(rows)), boxed(new.take(rows))))
@@ -219,6 +228,7 @@ def _surely_differing(old: Vector, new: Vector) -> BoolArray:
         if old.type is not new.type:
             differs[:] = True
         elif new.type is not TemporalType.DURATION:
+            # Compare only the parts that the type has: the time of day, the day, or both.
             columns = [TICKS] if new.type <= TemporalType.ZONED_TIME else [DAY, TICKS]
             columns = [DAY] if new.type is TemporalType.DATE else columns
             differs = (old.cells[:, columns] != new.cells[:, columns]).any(axis=1)

@@ -6,6 +6,11 @@ one, with the labels and properties that it had before the transaction.
 
 A variable of few events is a Python list or map. One of many events has the same value as a vector
 (``columnar_variables.py``).
+
+The tables ``MEMGRAPH`` and ``APOC`` at the end map each name to its builders. For example, after
+``SET n.age = 31``, ``setVertexProperties`` is ``[{vertex: n, key: 'age', old: 30, new: 31}]``. In
+this module, ``entity`` is NODE or RELATIONSHIP, ``event`` is CREATE, UPDATE or DELETE, ``how`` is
+"set" or "removed", and ``word`` is the map key that holds the entity, such as "vertex".
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -22,7 +27,7 @@ from rayft.graph.values import Node
 from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.values import DeletedRelationship
 
-_WORDS: Final = {NODE: "vertex", RELATIONSHIP: "edge"}
+_MEMGRAPH_WORDS: Final = {NODE: "vertex", RELATIONSHIP: "edge"}
 _SET = columnar.SET
 _REMOVED = columnar.REMOVED
 
@@ -45,6 +50,7 @@ class TriggerVariable(NamedTuple):
 
 
 def _is_large(kind: Kind, listed: Any) -> bool:
+    """Whether the events of one kind are so many that a vector is cheaper than a list."""
     if isinstance(listed, Updates):
         return True
     if kind[1] == UPDATE and is_many(len(listed)):
@@ -59,13 +65,15 @@ def kinds_of(entity: str, event: str) -> tuple[Kind, ...]:
 
 
 def _entities(events: Events, root: Root, entity: str, event: str) -> list[Any]:
-    found: list[Any] = events.get((entity, event), [])
+    """Return the created entities that still exist, or the deleted entities."""
+    ids_or_entities: list[Any] = events.get((entity, event), [])
     if event == CREATE and entity == NODE:
-        return [NodeRef(id) for id in found if root.has_node(id)]
+        return [NodeRef(id) for id in ids_or_entities if root.has_node(id)]
     if event == CREATE:
-        return [RelationshipRef(id) for id in found if root.has_relationship(id)]
+        return [RelationshipRef(id) for id in ids_or_entities if root.has_relationship(id)]
     if entity == NODE:
-        return found
+        return ids_or_entities
+    # A deleted relationship carries a copy of each end node that no longer exists.
     deleted = {node.id: node for node in events.get((NODE, DELETE), ())}
 
     def end(id: int) -> Node | None:
@@ -75,7 +83,7 @@ def _entities(events: Events, root: Root, entity: str, event: str) -> list[Any]:
         DeletedRelationship(
             r.id, r.type, r.start, r.end, r.properties, "", (end(r.start), end(r.end))
         )
-        for r in found
+        for r in ids_or_entities
     ]
 
 
@@ -87,6 +95,7 @@ def _updates(events: Events, root: Root, entity: str) -> Iterator[tuple[str, Any
     for id, name, *values in events.get((entity, UPDATE), ()):
         if not exists(id):
             continue
+        # A label's event ends with whether it was added, and a property's with (old, new).
         if len(values) == 1:
             yield _SET if values[0] else _REMOVED, reference(id), {"label": name}
         elif values[1] is None:
@@ -96,14 +105,22 @@ def _updates(events: Events, root: Root, entity: str) -> Iterator[tuple[str, Any
 
 
 def _properties(events: Events, root: Root, entity: str, how: str, word: str) -> list[Any]:
+    """Return a map for each property that was set, or that was removed."""
     updates = _updates(events, root, entity)
-    return [{word: each, **what} for done, each, what in updates if done == how and "key" in what]
+    return [
+        {word: owner, **details}
+        for action, owner, details in updates
+        if action == how and "key" in details
+    ]
 
 
 def _labels(events: Events, root: Root, how: str) -> dict[str, list[Any]]:
+    """Return the nodes that gained a label, or that lost one, grouped by that label."""
     updates = _updates(events, root, NODE)
     return _grouped(
-        (what["label"], n) for done, n, what in updates if done == how and "label" in what
+        (details["label"], node)
+        for action, node, details in updates
+        if action == how and "label" in details
     )
 
 
@@ -114,19 +131,19 @@ def _grouped(pairs: Iterable[tuple[str, Any]]) -> dict[str, list[Any]]:
     return groups
 
 
-def _objects(events: Events, root: Root, entity: str, event: str) -> list[Any]:
+def _event_maps(events: Events, root: Root, entity: str, event: str) -> list[Any]:
     """Build Memgraph's event maps, each of which has an ``event_type``."""
-    word = _WORDS[entity]
+    word = _MEMGRAPH_WORDS[entity]
     if event != UPDATE:
         found = _entities(events, root, entity, event)
         return [{"event_type": f"{event}d_{word}", word: each} for each in found]
     return [
         {
-            "event_type": f"{how}_{word}_{'property' if 'key' in what else 'label'}",
+            "event_type": f"{how}_{word}_{'property' if 'key' in details else 'label'}",
             word: each,
-            **what,
+            **details,
         }
-        for how, each, what in _updates(events, root, entity)
+        for how, each, details in _updates(events, root, entity)
     ]
 
 
@@ -138,21 +155,23 @@ def _entities_variable(entity: str, event: str) -> TriggerVariable:
     )
 
 
-def _objects_variable(entity: str, event: str) -> TriggerVariable:
+def _event_maps_variable(entity: str, event: str) -> TriggerVariable:
     kinds = kinds_of(entity, event)
 
     def value(events: Events, root: Root) -> list[Any]:
-        return [each for kind in kinds for each in _objects(events, root, *kind)]
+        return [each for kind in kinds for each in _event_maps(events, root, *kind)]
 
     def columns(events: Events, root: Root) -> Any:
-        parts = [columnar.event_maps(events, root, *kind, _WORDS[kind[0]]) for kind in kinds]
+        parts = [
+            columnar.event_maps(events, root, *kind, _MEMGRAPH_WORDS[kind[0]]) for kind in kinds
+        ]
         return columnar.as_list([maps for part in parts for maps in part])
 
     return TriggerVariable(kinds, value, columns)
 
 
 def _memgraph_properties(entity: str, how: str) -> TriggerVariable:
-    word = _WORDS[entity]
+    word = _MEMGRAPH_WORDS[entity]
     return TriggerVariable(
         ((entity, UPDATE),),
         lambda events, root: _properties(events, root, entity, how, word),
@@ -217,19 +236,19 @@ def _apoc_kinds(entity: str, how: str) -> tuple[Kind, ...]:
 MEMGRAPH: Final[Mapping[str, TriggerVariable]] = {
     "createdVertices": _entities_variable(NODE, CREATE),
     "createdEdges": _entities_variable(RELATIONSHIP, CREATE),
-    "createdObjects": _objects_variable("", CREATE),
+    "createdObjects": _event_maps_variable("", CREATE),
     "deletedVertices": _entities_variable(NODE, DELETE),
     "deletedEdges": _entities_variable(RELATIONSHIP, DELETE),
-    "deletedObjects": _objects_variable("", DELETE),
+    "deletedObjects": _event_maps_variable("", DELETE),
     "setVertexProperties": _memgraph_properties(NODE, _SET),
     "setEdgeProperties": _memgraph_properties(RELATIONSHIP, _SET),
     "removedVertexProperties": _memgraph_properties(NODE, _REMOVED),
     "removedEdgeProperties": _memgraph_properties(RELATIONSHIP, _REMOVED),
     "setVertexLabels": _memgraph_labels(_SET),
     "removedVertexLabels": _memgraph_labels(_REMOVED),
-    "updatedVertices": _objects_variable(NODE, UPDATE),
-    "updatedEdges": _objects_variable(RELATIONSHIP, UPDATE),
-    "updatedObjects": _objects_variable("", UPDATE),
+    "updatedVertices": _event_maps_variable(NODE, UPDATE),
+    "updatedEdges": _event_maps_variable(RELATIONSHIP, UPDATE),
+    "updatedObjects": _event_maps_variable("", UPDATE),
 }
 APOC: Final[Mapping[str, TriggerVariable]] = {
     "createdNodes": MEMGRAPH["createdVertices"],

@@ -13,6 +13,9 @@
 SHOW FUNCTIONS and SHOW PROCEDURES show the signature as it is written; the arguments' number, types
 and defaults are parsed from it. Implementations get the engine's internal values, with references
 for nodes, relationships and paths. Where a MAP is declared, they get a map.
+
+Each decorator of ``Namespace`` wraps the implementation in a function that fills in defaults,
+checks the arguments' types, and turns a ``ValueError`` into the error that APOC would raise.
 """
 
 import ast
@@ -35,9 +38,9 @@ from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.semantics import type_name
 
 FAILED = "Neo.ClientError.Procedure.ProcedureCallFailed"
-_BETWEEN: Final = re.compile(r", (?=\w+ (?:=|::) )")
-_FITTING_MAX = 64
-_WORDS = {"null": None, "true": True, "false": False}
+_ARGUMENT_SEPARATOR: Final = re.compile(r", (?=\w+ (?:=|::) )")
+_CHECKED_COMBINATIONS_MAX = 64
+_KEYWORD_VALUES = {"null": None, "true": True, "false": False}
 _KINDS = ("BOOLEAN", "FLOAT", "INTEGER", "MAP", "NODE", "PATH", "RELATIONSHIP", "STRING")
 _NODE = (NodeRef, Node)
 _RELATIONSHIP = (RelationshipRef, Relationship)
@@ -60,7 +63,10 @@ _ELEMENT_CLASSES = {
 
 
 class _Arguments:
-    """The names, types and defaults of a signature's arguments."""
+    """The names, types and defaults of a signature's arguments.
+
+    ``text`` is the part in parentheses, such as ``coll :: LIST<ANY>, limit = -1 :: INTEGER``.
+    """
 
     def __init__(self, name: str, text: str) -> None:
         self.function = name
@@ -68,19 +74,20 @@ class _Arguments:
         self.types: list[str] = []
         self.defaults: list[Any] = []
         if text:
-            for argument in _BETWEEN.split(text):
-                given, _, kind = argument.rpartition(" :: ")
-                plain, _, default = given.partition(" = ")
-                self.names.append(plain)
+            for argument in _ARGUMENT_SEPARATOR.split(text):
+                name_and_default, _, kind = argument.rpartition(" :: ")
+                argument_name, _, default = name_and_default.partition(" = ")
+                self.names.append(argument_name)
                 self.types.append(kind)
                 if default:
                     self.defaults.append(_default(default))
-                assert default or not self.defaults, f"{name}: {plain} needs a default"
+                assert default or not self.defaults, f"{name}: {argument_name} needs a default"
         self.most = len(self.names)
         self.least = self.most - len(self.defaults)
+        # The positions of the arguments for which an entity may stand in for a map.
         self.maps = [at for at, kind in enumerate(self.types) if kind in ("MAP", "LIST<MAP>")]
         # The combinations of classes that have passed the checks. Only elements can still be wrong.
-        self._fitting: set[tuple[type, ...]] = set()
+        self._checked_combinations: set[tuple[type, ...]] = set()
         self._typed_lists = [
             (place, kind)
             for place, kind in enumerate(self.types)
@@ -93,34 +100,34 @@ class _Arguments:
         Raises:
             CypherTypeError: a value has another type than the signature says.
         """
-        found: list[Any] = list(values)
-        missing = len(self.names) - len(found)
+        arguments: list[Any] = list(values)
+        missing = len(self.names) - len(arguments)
         if missing:
-            found += self.defaults[-missing:]
-        is_known = tuple(map(type, found)) in self._fitting
-        for place, declared in self._typed_lists if is_known else enumerate(self.types):
-            wrong = _misfit(found[place], declared)
+            arguments += self.defaults[-missing:]
+        is_known = tuple(map(type, arguments)) in self._checked_combinations
+        for index, declared in self._typed_lists if is_known else enumerate(self.types):
+            wrong = _mistyped_value(arguments[index], declared)
             if wrong is not None:
-                within = "" if wrong is found[place] else "a List with "
+                within = "" if wrong is arguments[index] else "a List with "
                 raise CypherTypeError(
-                    f"Type mismatch: `{self.names[place]}` of {self.function} must be "
+                    f"Type mismatch: `{self.names[index]}` of {self.function} must be "
                     f"{declared} but was {within}{type_name(wrong)}."
                 )
-            if declared == "FLOAT" and found[place] is not None:
-                found[place] = float(found[place])
-        if not is_known and len(self._fitting) < _FITTING_MAX:
-            self._fitting.add(tuple(map(type, found)))
-        return found
+            if declared == "FLOAT" and arguments[index] is not None:
+                arguments[index] = float(arguments[index])
+        if not is_known and len(self._checked_combinations) < _CHECKED_COMBINATIONS_MAX:
+            self._checked_combinations.add(tuple(map(type, arguments)))
+        return arguments
 
     def with_maps(self, values: tuple[Any, ...], source: Any) -> list[Any]:
         """Like ``complete``, but replace an entity given for a MAP argument by its properties.
 
         ``source`` is the context of a function, or the call of a procedure.
         """
-        found = self.complete(values)
-        for place in self.maps:
-            found[place] = _as_map(found[place], source)
-        return found
+        arguments = self.complete(values)
+        for index in self.maps:
+            arguments[index] = _as_map(arguments[index], source)
+        return arguments
 
 
 def _as_map(value: Any, source: Any) -> Any:
@@ -132,7 +139,7 @@ def _as_map(value: Any, source: Any) -> Any:
     return [each if type(each) is dict else _as_map(each, source) for each in value]
 
 
-def _misfit(value: Any, declared: str) -> Any:
+def _mistyped_value(value: Any, declared: str) -> Any:
     """Return the value or first list element that violates the declared type, else None.
 
     Null fits every type. Durations and points are Python tuples, but do not count as lists.
@@ -145,7 +152,7 @@ def _misfit(value: Any, declared: str) -> Any:
         inner = declared[5:-1]
         if inner == "ANY" or _ELEMENT_CLASSES.get(inner, set()).issuperset(map(type, value)):
             return None
-        misfits = (_misfit(element, inner) for element in value)
+        misfits = (_mistyped_value(element, inner) for element in value)
         return next((each for each in misfits if each is not None), None)
     types = _TYPES[declared]
     fits = isinstance(value, types) and (type(value) is not bool or bool in types)
@@ -153,7 +160,7 @@ def _misfit(value: Any, declared: str) -> Any:
 
 
 def _default(text: str) -> Any:
-    return _WORDS[text] if text in _WORDS else ast.literal_eval(text)
+    return _KEYWORD_VALUES[text] if text in _KEYWORD_VALUES else ast.literal_eval(text)
 
 
 class Collected(NamedTuple):
@@ -219,7 +226,7 @@ class Namespace:
                         return implementation(context_, *complete)
                     return implementation(*complete)
                 except _FAILURES as error:
-                    raise _explained(name, complete, error) from error
+                    raise _client_error(name, complete, error) from error
 
             assert name.lower() not in self.functions, f"{name} is declared twice"
             # Neo4j shows default strings without quotes.
@@ -271,7 +278,7 @@ class Namespace:
                 try:
                     return implementation(rows)
                 except _FAILURES as error:
-                    raise _explained(name, rows, error) from error
+                    raise _client_error(name, rows, error) from error
 
             found = Collected(arguments.least, arguments.most, complete, value)
             self.aggregates[name.lower()] = found
@@ -305,7 +312,7 @@ class Namespace:
                 try:
                     yield from implementation(call, *complete) or ()
                 except _FAILURES as error:
-                    raise _explained(name, complete, error) from error
+                    raise _client_error(name, complete, error) from error
 
             assert name not in self.procedures, f"{name} is declared twice"
             self.steps[name] = implementation
@@ -343,11 +350,11 @@ def failure(message: str) -> GraphError:
 _FAILURES = (ValueError, ArithmeticError, TypeError, AttributeError)
 
 
-def _explained(name: str, arguments: list[Any], error: Exception) -> Exception:
+def _client_error(name: str, arguments: list[Any], error: Exception) -> Exception:
     """Translate a procedure's exception for the client. Internal errors stay as they are."""
     if isinstance(error, (ValueError, ArithmeticError)):
         return failure(f"Failed to invoke `{name}`: {error}")
-    parts = list(_parts(arguments, set()))
+    parts = list(_nested_values(arguments, set()))
     if any(part is None for part in parts):
         return failure(f"Failed to invoke `{name}`: a required argument is null.")
     if any(isinstance(part, dict) and part for part in parts):
@@ -355,10 +362,10 @@ def _explained(name: str, arguments: list[Any], error: Exception) -> Exception:
     return error
 
 
-def _parts(value: Any, seen: set[int]) -> Iterator[Any]:
+def _nested_values(value: Any, seen: set[int]) -> Iterator[Any]:
     """Yield a value and everything nested in it. A shared list or map is visited once."""
     yield value
     if type(value) in (list, tuple, dict) and id(value) not in seen:
         seen.add(id(value))
         for part in value.values() if type(value) is dict else value:
-            yield from _parts(part, seen)
+            yield from _nested_values(part, seen)

@@ -8,6 +8,10 @@ extended). Commas separate the steps of a sequence that repeats, in filters of r
 Below ``minLevel`` no path ends or stops, but ``+`` and ``-`` apply. With
 ``beginSequenceAtStart: false`` the first filter of relationships is used once, and the sequence
 begins at the node that it leads to.
+
+For example, ``{relationshipFilter: 'KNOWS>', labelFilter: '-Robot|/Boss'}`` follows KNOWS, avoids
+robots, and returns the paths that end at their first ``Boss``. ``Expansion.of`` parses such a
+configuration, and ``expand`` then yields the paths. *Depth* and *level* both mean a path's length.
 """
 
 from collections import deque
@@ -55,12 +59,12 @@ class _LabelFilter:
 
     @staticmethod
     def of(text: str) -> _LabelFilter:
-        found: dict[str, list[tuple[str, ...]]] = {"+": [], "-": [], ">": [], "/": []}
+        entries_by_sign: dict[str, list[tuple[str, ...]]] = {"+": [], "-": [], ">": [], "/": []}
         for part in filter(None, (part.strip() for part in text.split("|"))):
-            sign = part[0] if part[0] in found else "+"
+            sign = part[0] if part[0] in entries_by_sign else "+"
             names = tuple(filter(None, part.removeprefix(sign).split(":")))
-            found[sign].append(names)
-        return _LabelFilter(*(tuple(found[sign]) for sign in "+->/"))
+            entries_by_sign[sign].append(names)
+        return _LabelFilter(*(tuple(entries_by_sign[sign]) for sign in "+->/"))
 
     def judge(self, labels: frozenset[str], ends_only: bool, too_short: bool) -> _FilterVerdict:
         """Decide whether to return and to extend a path whose last node has these labels.
@@ -105,7 +109,7 @@ def _filters(config: Mapping[str, Any], from_start: bool) -> tuple[list[str], li
     return (even, odd) if from_start else (odd, even)
 
 
-def _optional(config: Mapping[str, Any], name: str) -> int | None:
+def _optional_limit(config: Mapping[str, Any], name: str) -> int | None:
     """Read an optional limit. A missing value or -1 means no limit."""
     value = int(config.get(name, -1))
     return None if value < 0 else value
@@ -147,12 +151,12 @@ class Expansion:
         return Expansion(
             steps=[steps_of(part) for part in types],
             labels=[_LabelFilter.of(part) for part in labels],
-            min_level=_optional(config, "minLevel") or 0,
-            max_level=_optional(config, "maxLevel"),
+            min_level=_optional_limit(config, "minLevel") or 0,
+            max_level=_optional_limit(config, "maxLevel"),
             uniqueness=uniqueness,
             breadth_first=bool(config.get("bfs", True)),
             filter_start=bool(config.get("filterStartNode", False)),
-            limit=_optional(config, "limit"),
+            limit=_optional_limit(config, "limit"),
             from_start=from_start,
             end_nodes=_ids(root, config.get("endNodes")),
             terminators=_ids(root, config.get("terminatorNodes")),
@@ -250,12 +254,15 @@ class _Visited:
 
 
 def expand(
-    call: Call, start: Sequence[NodeRef], wanted: Expansion, allowance: StepAllowance | None = None
+    call: Call,
+    start: Sequence[NodeRef],
+    expansion: Expansion,
+    allowance: StepAllowance | None = None,
 ) -> Iterator[PathRef]:
     """Enumerate the paths from the ``start`` nodes, breadth first or depth first."""
     root = call.root
-    has_label_filter = wanted.has_label_filter
-    visited = _Visited(wanted.uniqueness)
+    has_label_filter = expansion.has_label_filter
+    visited = _Visited(expansion.uniqueness)
     pending_paths: deque[PathRef] = deque()
 
     @cache
@@ -266,34 +273,34 @@ def expand(
     def add(paths: Iterable[PathRef]) -> None:
         # A depth-first search marks a path's end as visited only when it pops the path, because a
         # longer path may reach the same end first.
-        added = list(filter(visited.fresh, paths)) if wanted.breadth_first else list(paths)[::-1]
+        added = list(filter(visited.fresh, paths)) if expansion.breadth_first else list(paths)[::-1]
         call.budget.charge(sum([_PATH_BYTES + 16 * len(path.nodes) for path in added]))
         pending_paths.extend(added)
 
     add(PathRef((node.id,), ()) for node in start)
     returned_count = 0
-    while pending_paths and (wanted.limit is None or returned_count < wanted.limit):
+    while pending_paths and (expansion.limit is None or returned_count < expansion.limit):
         call.budget.check()
-        path = pending_paths.popleft() if wanted.breadth_first else pending_paths.pop()
-        if not wanted.breadth_first and not visited.fresh(path):
+        path = pending_paths.popleft() if expansion.breadth_first else pending_paths.pop()
+        if not expansion.breadth_first and not visited.fresh(path):
             continue
         node = path.nodes[-1]
         labels = root.labels_of(node) if has_label_filter else ()
-        verdict = wanted.judge(node, labels, len(path.relationships))
+        verdict = expansion.judge(node, labels, len(path.relationships))
         if verdict.included:
             returned_count += 1
             yield path
         if verdict.continued:
-            add(_longer(expander, path, wanted))
+            add(_extended_paths(expander, path, expansion))
 
 
-def _longer(
-    expander: Callable[..., Expander], path: PathRef, wanted: Expansion
+def _extended_paths(
+    expander: Callable[..., Expander], path: PathRef, expansion: Expansion
 ) -> Iterator[PathRef]:
     """Yield the path extended by each relationship that the filter allows at its end."""
     # A path never turns straight back over its last relationship.
     taken = set(path.relationships[-1:])
-    for step in wanted.steps_at(len(path.relationships)):
+    for step in expansion.steps_at(len(path.relationships)):
         relationships, others = expander(step.direction, step.types)(path.nodes[-1])
         for id, other in zip(relationships, others, strict=True):
             if id not in taken:

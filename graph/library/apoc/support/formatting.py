@@ -10,12 +10,12 @@ from typing import Any, Final
 
 from rayft.graph.library.apoc.support.values import check_chars, text_of
 
-_PLACE: Final = re.compile(
+_SPECIFIER: Final = re.compile(
     r"%(?:(?P<index>\d+)\$|(?P<again><))?(?P<flags>[-#+ 0,(]*)(?P<width>\d+)?"
     r"(?:\.(?P<precision>\d+))?(?P<kind>[a-zA-Z%])"
 )
-_WHOLE = "dxXo"
-_REAL = "feEgG"
+_INTEGER_KINDS = "dxXo"
+_FLOAT_KINDS = "feEgG"
 
 
 def formatted(text: str, values: Sequence[Any]) -> str:
@@ -25,45 +25,47 @@ def formatted(text: str, values: Sequence[Any]) -> str:
         ValueError: a specifier has no value, or one of the wrong type.
     """
     parts: list[str] = []
-    at = used = last = 0
-    for place in _PLACE.finditer(text):
-        parts.append(text[at : place.start()])
-        at = place.end()
-        kind = place["kind"]
+    text_position = ordinary_count = value_number = 0
+    for specifier in _SPECIFIER.finditer(text):
+        parts.append(text[text_position : specifier.start()])
+        text_position = specifier.end()
+        kind = specifier["kind"]
         if kind in "%n":
             parts.append("%" if kind == "%" else "\n")
             continue
-        if place["index"]:
-            last = int(place["index"])
-        elif not place["again"]:
-            used += 1
-            last = used
-        if not 0 < last <= len(values):
-            raise ValueError(f"Format specifier '{place[0]}' has no matching value in the list")
-        width = int(place["width"] or 0)
-        check_chars(width + int(place["precision"] or 0))
-        parts.append(_filled(place, values[last - 1], width))
-    rest = text[at:]
+        # Values count from 1. ``%2$s`` names one, ``%<s`` repeats the last, ``%s`` takes the next.
+        if specifier["index"]:
+            value_number = int(specifier["index"])
+        elif not specifier["again"]:
+            ordinary_count += 1
+            value_number = ordinary_count
+        if not 0 < value_number <= len(values):
+            raise ValueError(f"Format specifier '{specifier[0]}' has no matching value in the list")
+        width = int(specifier["width"] or 0)
+        check_chars(width + int(specifier["precision"] or 0))
+        parts.append(_format_value(specifier, values[value_number - 1], width))
+    rest = text[text_position:]
+    # Every second part is literal text, where a % is left only from a malformed specifier.
     if "%" in rest or any("%" in part for part in parts[::2] if part != "%"):
         raise ValueError("UnknownFormatConversionException: Conversion = '%'")
     return "".join((*parts, rest))
 
 
-def _filled(place: re.Match[str], value: Any, width: int) -> str:
-    kind = place["kind"]
-    flags = place["flags"]
-    precision = None if place["precision"] is None else int(place["precision"])
+def _format_value(specifier: re.Match[str], value: Any, width: int) -> str:
+    kind = specifier["kind"]
+    flags = specifier["flags"]
+    precision = None if specifier["precision"] is None else int(specifier["precision"])
     if kind in "sS" or value is None:
-        found = text_of(value)[:precision]
+        text = text_of(value)[:precision]
     elif kind in "bB":
-        found = text_of(value if type(value) is bool else True)[:precision]
+        text = text_of(value if type(value) is bool else True)[:precision]
     elif kind in "cC":
-        found = chr(value) if type(value) is int else text_of(value)
-    elif kind in _WHOLE and type(value) is int:
-        found = _signed(_whole(kind, value, flags), value < 0, flags, width)
-    elif kind in _REAL and type(value) is float:
-        found = _signed(
-            _real(kind, value, 6 if precision is None else precision, flags),
+        text = chr(value) if type(value) is int else text_of(value)
+    elif kind in _INTEGER_KINDS and type(value) is int:
+        text = _with_sign(_integer_digits(kind, value, flags), value < 0, flags, width)
+    elif kind in _FLOAT_KINDS and type(value) is float:
+        text = _with_sign(
+            _float_digits(kind, value, 6 if precision is None else precision, flags),
             value < 0,
             flags,
             width,
@@ -73,11 +75,11 @@ def _filled(place: re.Match[str], value: Any, width: int) -> str:
             f"the format specifier %{kind} cannot format this value ({kind} != "
             f"{type(value).__name__})"
         )
-    found = found.upper() if kind.isupper() else found
-    return found.ljust(width) if "-" in flags else found.rjust(width)
+    text = text.upper() if kind.isupper() else text
+    return text.ljust(width) if "-" in flags else text.rjust(width)
 
 
-def _whole(kind: str, value: int, flags: str) -> str:
+def _integer_digits(kind: str, value: int, flags: str) -> str:
     if kind == "d":
         return f"{abs(value):,}" if "," in flags else str(abs(value))
     base = "x" if kind in "xX" else "o"
@@ -85,7 +87,7 @@ def _whole(kind: str, value: int, flags: str) -> str:
     return prefix + format(value & (1 << 64) - 1 if value < 0 else value, base)
 
 
-def _real(kind: str, value: float, precision: int, flags: str) -> str:
+def _float_digits(kind: str, value: float, precision: int, flags: str) -> str:
     if value != value or value in (float("inf"), float("-inf")):
         return "NaN" if value != value else "Infinity"
     if kind == "f":
@@ -96,7 +98,8 @@ def _real(kind: str, value: float, precision: int, flags: str) -> str:
     return format(abs(value), f".{precision}{kind}")
 
 
-def _signed(digits: str, negative: bool, flags: str, width: int) -> str:
+def _with_sign(digits: str, negative: bool, flags: str, width: int) -> str:
+    """Add the sign or the parentheses that the flags ask for, and pad with zeros."""
     if negative and digits[:2] not in ("ff", "0x"):
         before, after = ("(", ")") if "(" in flags else ("-", "")
     else:

@@ -58,17 +58,24 @@ def current_ids(call: Call, value: Any, *, of_nodes: bool) -> list[int]:
     return [entity.id for entity in resolve(root, value)]
 
 
-def _entities(root: GraphReads, value: Any, kind: Any, read: Any, alive: str) -> Iterator[Any]:
+def _entities(
+    root: GraphReads, value: Any, kind: Any, parse_element_id: Any, alive: str
+) -> Iterator[Any]:
+    """Resolve an argument to references of the class ``kind``.
+
+    ``parse_element_id`` converts a text to an id. ``alive`` names the method of ``root`` that says
+    which ids exist.
+    """
     if value is None:
         return
     if isinstance(value, (list, tuple)):
         for item in value:
-            yield from _entities(root, item, kind, read, alive)
+            yield from _entities(root, item, kind, parse_element_id, alive)
         return
     if type(value) is kind:
         yield value
         return
-    id = read(value, root.database) if isinstance(value, str) else value
+    id = parse_element_id(value, root.database) if isinstance(value, str) else value
     if type(id) is not int or id < 0 or not getattr(root, alive)(np.array([id], dtype=np.int64))[0]:
         name = "node" if kind is NodeRef else "relationship"
         raise ValueError(f"there is no {name} {value!r}.")

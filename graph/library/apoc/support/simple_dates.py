@@ -7,6 +7,11 @@ https://docs.oracle.com/en/java/javase/17/docs/api/java.base/java/text/SimpleDat
 over into the next one, weeks begin on Sunday, and dates before October 1582 are Julian. Where Java
 depends on its own tables, or on the order of contradicting fields, these functions raise
 ``ValueError``, so that they never give another date.
+
+The entry points are ``format_millis`` and ``parse_millis``. Both split a pattern such as
+``yyyy-MM-dd`` into tokens. Parsing first reads ``fields``, a dictionary by pattern letter such as
+``{"y": 2024, "M": 5, "d": 17}``, and then computes the instant from it. An *ordinal* is the number
+of a day, as in Python's ``date.toordinal``.
 """
 
 import datetime as native
@@ -32,6 +37,7 @@ from rayft.graph.values.temporal.values import (
 from rayft.graph.values.temporal.wide_dates import YEAR_MAX, date_of_ordinal, ordinal_of
 
 _LETTERS: Final = "GyYMLwWDdFEuaHkKhmsSzZX"
+# The letters that are stored under another letter, because both mean the same field.
 _SAME_FIELDS: Final = {"L": "M", "E": "u", "k": "H", "h": "K"}
 _DAY_MS: Final = 86_400_000
 _FIRST_GREGORIAN: Final = ordinal_of(1582, 10, 15)
@@ -78,7 +84,7 @@ class _Token(NamedTuple):
 _END: Final = _Token("")
 
 
-class _Local(Struct):
+class _LocalTime(Struct):
     """An instant, with its offset in seconds and its local time in a zone."""
 
     millis: int
@@ -143,6 +149,7 @@ def _ordinal(year: int, month: int, day: int) -> int:
 
 
 def _date(ordinal: int) -> tuple[int, int, int]:
+    """Return the year, month and day of an ordinal, in the Julian calendar before October 1582."""
     if ordinal >= _FIRST_GREGORIAN:
         return date_of_ordinal(ordinal).year_month_day
     years = (4 * (ordinal + 307) + 3) // 1461
@@ -169,7 +176,11 @@ def _moment(millis: int, zone: Zone) -> driver.DateTime:
 
 
 def _instant(local_ms: int, zone: Zone) -> int:
-    """A repeated local time is the later instant. A skipped one has the offset before the gap."""
+    """Convert a local time to milliseconds since 1970.
+
+    If the clocks go back, a repeated local time means the later instant. If they go forward, a
+    skipped time has the offset from before the change.
+    """
     before = _offset_ms(local_ms - _DAY_MS, zone)
     after = _offset_ms(local_ms + _DAY_MS, zone)
     is_after = after != before and _offset_ms(local_ms - after, zone) == after
@@ -196,7 +207,7 @@ def format_millis(millis: int, pattern: str, zone: Zone) -> str:
     minutes, second = divmod((millis + offset_ms) // 1000, 60)
     days, minutes = divmod(minutes, 24 * 60)
     ordinal = days + UNIX_EPOCH_ORDINAL
-    local = _Local(
+    local = _LocalTime(
         millis, zone, offset_ms // 1000, ordinal, *_date(ordinal), *divmod(minutes, 60), second
     )
     template, fields = _template(pattern)
@@ -204,36 +215,36 @@ def format_millis(millis: int, pattern: str, zone: Zone) -> str:
 
 
 @lru_cache(maxsize=256)
-def _template(pattern: str) -> tuple[str, list[Callable[[_Local], int | str]]]:
+def _template(pattern: str) -> tuple[str, list[Callable[[_LocalTime], int | str]]]:
     """Translate a pattern to a template for ``%``, and a function for each of its fields."""
     template = ""
-    fields: list[Callable[[_Local], int | str]] = []
+    fields: list[Callable[[_LocalTime], int | str]] = []
     for token in _tokens(pattern):
         if not token.repeats:
             template += token.text.replace("%", "%%")
         elif token.is_number:
             template += f"%0{token.repeats}d"
             is_short = token.text in "yY" and token.repeats == 2
-            number = _NUMBERS[token.text]
+            number = _NUMERIC_FIELDS[token.text]
             fields.append(partial(_two_digits, number) if is_short else number)
         else:
             template += "%s"
-            fields.append(partial(_zone_text if token.text in "zZX" else _name, token))
+            fields.append(partial(_zone_text if token.text in "zZX" else _name_text, token))
     return template, fields
 
 
-def _two_digits(year_of: Callable[[_Local], int], local: _Local) -> int:
+def _two_digits(year_of: Callable[[_LocalTime], int], local: _LocalTime) -> int:
     return year_of(local) % 100
 
 
-def _within_year(letter: str, local: _Local) -> int:
+def _within_year(letter: str, local: _LocalTime) -> int:
     _require_gregorian(local.year)
     if letter == "D":
         return local.ordinal - _ordinal(local.year, 1, 1) + 1
     return week_number(letter, {"year": local.year, "month": local.month, "day": local.day})
 
 
-_NUMBERS: Final[dict[str, Callable[[_Local], int]]] = {
+_NUMERIC_FIELDS: Final[dict[str, Callable[[_LocalTime], int]]] = {
     "y": lambda local: local.year if local.year > 0 else 1 - local.year,
     "M": attrgetter("month"),
     "L": attrgetter("month"),
@@ -251,7 +262,8 @@ _NUMBERS: Final[dict[str, Callable[[_Local], int]]] = {
 }
 
 
-def _name(token: _Token, local: _Local) -> str:
+def _name_text(token: _Token, local: _LocalTime) -> str:
+    """Format an era, AM or PM, a weekday or a month: in full from four pattern letters on."""
     name = {
         "G": "AD" if local.year > 0 else "BC",
         "a": "PM" if local.hour >= 12 else "AM",
@@ -260,7 +272,7 @@ def _name(token: _Token, local: _Local) -> str:
     return name if token.repeats > 3 else name[:3]
 
 
-def _zone_text(token: _Token, local: _Local) -> str:
+def _zone_text(token: _Token, local: _LocalTime) -> str:
     seconds = local.offset
     if token.text == "Z":
         return _offset_text(seconds, "")
@@ -278,7 +290,10 @@ def _zone_text(token: _Token, local: _Local) -> str:
 
 
 def _has_usual_name(moment: driver.DateTime, zone: Zone) -> bool:
-    """Java names a zone as today, whatever it was called at the time."""
+    """Whether the zone's abbreviation at that moment is still in use.
+
+    Java always prints today's abbreviation, so any other would differ from APOC's result.
+    """
     return bool(zone.label) or moment.tzname() in {
         zone.rules.tzname(native.datetime(2025, month, 15)) for month in (1, 7)
     }
@@ -292,19 +307,20 @@ def parse_millis(text: str, pattern: str, zone: Zone, now_ms: int) -> int:
 
     A year of two digits lies within the 80 years before now, or the 20 years after it.
     """
-    fields = _read(text[:TEXT_CHARS_MAX], _tokens(pattern))
+    fields = _read_fields(text[:TEXT_CHARS_MAX], _tokens(pattern))
     if not fields.pop("is_short", False):
-        return _resolved(fields, zone)
+        return _millis_of_fields(fields, zone)
+    # The year has two digits. Choose the century that puts it at most 80 years back.
     year, month, day = _date(now_ms // _DAY_MS + UNIX_EPOCH_ORDINAL)
     earliest = (_ordinal(year - 80, month, day) - UNIX_EPOCH_ORDINAL) * _DAY_MS + now_ms % _DAY_MS
     letter = "Y" if "Y" in fields else "y"
     fields[letter] = year - 80 + (fields[letter] - year + 80) % 100
-    if fields[letter] == year - 80 and _resolved(fields, zone) < earliest:
+    if fields[letter] == year - 80 and _millis_of_fields(fields, zone) < earliest:
         fields[letter] += 100
-    return _resolved(fields, zone)
+    return _millis_of_fields(fields, zone)
 
 
-def _read(text: str, tokens: tuple[_Token, ...]) -> dict[str, int]:
+def _read_fields(text: str, tokens: tuple[_Token, ...]) -> dict[str, int]:
     """The value of each letter. Letters that mean one field, such as H and k, share an entry."""
     fields: dict[str, int] = {}
     at = 0
@@ -312,21 +328,22 @@ def _read(text: str, tokens: tuple[_Token, ...]) -> dict[str, int]:
         if not token.repeats:
             end = at + len(token.text) if text.startswith(token.text, at) else None
         else:
+            # A number that another follows directly, as in yyyyMMdd, has a fixed width.
             stop = at + token.repeats if token.is_number and following.is_number else len(text)
             while text[at : at + 1] in (" ", "\t"):
                 at += 1
-            end = _take(fields, token, text[:stop], at) if stop <= len(text) else None
+            end = _read_field(fields, token, text[:stop], at) if stop <= len(text) else None
         if end is None:
             raise ValueError(f'Unparseable date: "{text}"')
         at = end
     return fields
 
 
-def _take(fields: dict[str, int], token: _Token, text: str, at: int) -> int | None:
+def _read_field(fields: dict[str, int], token: _Token, text: str, at: int) -> int | None:
     """Store the field that begins at ``at``, and return its end; None if there is no such field."""
     letter = token.text
     if letter in "zZX":
-        return _take_zone(fields, token, text, at)
+        return _read_zone(fields, token, text, at)
     if not token.is_number:
         names = {"G": ["BC", "AD"], "a": ["AM", "PM"], "E": DAYS}.get(letter, MONTHS)
         for length in (None, 3):
@@ -346,7 +363,8 @@ def _take(fields: dict[str, int], token: _Token, text: str, at: int) -> int | No
     return found.end()
 
 
-def _take_zone(fields: dict[str, int], token: _Token, text: str, at: int) -> int | None:
+def _read_zone(fields: dict[str, int], token: _Token, text: str, at: int) -> int | None:
+    """Read an offset or a zone's abbreviation into ``fields``, and return its end, or None."""
     forms = (
         [_OFFSETS[token.text, token.repeats]] if token.text == "X" else [_RFC_OFFSET, _GMT_OFFSET]
     )
@@ -362,12 +380,13 @@ def _take_zone(fields: dict[str, int], token: _Token, text: str, at: int) -> int
     return word.end()
 
 
-def _resolved(fields: dict[str, int], zone: Zone) -> int:
+def _millis_of_fields(fields: dict[str, int], zone: Zone) -> int:
+    """Compute the instant that parsed fields mean. ``zone`` applies if they have no offset."""
     if fields.keys() >= {"H", "K"}:
         raise ValueError("The pattern has two hours, of which only one would count.")
     hours = fields.get("H", fields.get("K", 0) + 12 * (fields.get("a") == 2))
     seconds = (hours * 60 + fields.get("m", 0)) * 60 + fields.get("s", 0)
-    ordinal = _day(fields)
+    ordinal = _day_of_fields(fields)
     local_ms = (ordinal - UNIX_EPOCH_ORDINAL) * _DAY_MS + seconds * 1000 + fields.get("S", 0)
     if "offset" not in fields:
         return _instant(local_ms, zone)
@@ -379,7 +398,7 @@ def _resolved(fields: dict[str, int], zone: Zone) -> int:
     return local_ms - 1000 * fields["offset"]
 
 
-def _day(fields: dict[str, int]) -> int:
+def _day_of_fields(fields: dict[str, int]) -> int:
     """The ordinal of the day that the fields give. A weekday beside a full date is ignored."""
     year = fields.get("Y", fields.get("y", 1970))
     year = 1 - year if fields.get("G") == 1 else year

@@ -2,6 +2,9 @@
 
 They read and change the same transaction, and share its limits and its user's rights. As in Neo4j,
 their parameters are also available as variables.
+
+``run_statement`` is the entry point. It calls ``prepare_statement``, which parses and checks the
+text, and then ``rows_of``, which plans and runs it.
 """
 
 from collections.abc import Iterator, Mapping

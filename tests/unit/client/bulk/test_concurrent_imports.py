@@ -258,8 +258,10 @@ def test_only_a_gap_with_a_rival_is_scanned(
     rows = importer.WriteSet()
     rows.create_nodes([0], ("M",), {"id": Vector.from_values([51])})
     pages = []
-    unknown = key_checks._Search._unknown
-    monkeypatch.setattr(key_checks._Search, "_unknown", lambda *a: pages.append(1) or unknown(*a))
+    unknown = key_checks._DuplicateSearch._only_unknown
+    monkeypatch.setattr(
+        key_checks._DuplicateSearch, "_only_unknown", lambda *a: pages.append(1) or unknown(*a)
+    )
     monkeypatch.setattr(key_checks, "_PAGE_ROWS", 1)
     with pytest.raises(rayft.RayftError, match="Another client") if is_rival else nullcontext():
         db.query("CALL rayft.import.merge($rows, $check)", rows=importer.encode(rows), check=check)

@@ -88,8 +88,8 @@ def test_counters_follow_writes_in_roots_that_share_chunks() -> None:
 def test_only_written_chunks_are_counted_again(monkeypatch: Any, write: str, chunks: int) -> None:
     graph = Graph(*SPARSE, "CREATE (:A)-[:R]->(:A)", "CALL db.schema.visualization()", write)
     counted: list[Any] = []
-    count = chunk_counts._counted
-    monkeypatch.setattr(chunk_counts, "_counted", lambda *a: counted.append(a) or count(*a))
+    count = chunk_counts._build_counts
+    monkeypatch.setattr(chunk_counts, "_build_counts", lambda *a: counted.append(a) or count(*a))
     graph.run("CALL db.schema.visualization()")
     assert len(counted) == chunks
 
