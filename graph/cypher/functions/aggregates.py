@@ -10,6 +10,11 @@
 ``groups[i]`` is the group of row ``i``; ``group_count`` may grow between calls. Nulls are left out
 (``count(*)`` has no argument). Typed columns are aggregated by NumPy; a column whose kind changes
 between chunks, or that mixes types, goes value by value.
+
+This file has ``count``, ``min`` and ``max``, the wrapper for DISTINCT, and at its end the
+declarations of all aggregates. A *vector* is one column of a chunk of rows, and its ``kind`` is the
+type of its elements. ``boxed`` converts a vector to Python values, and ``tighten`` converts them
+back.
 """
 
 from collections.abc import Callable, Sequence
@@ -89,14 +94,20 @@ class CountAggregate(Aggregate[CountState]):
         return len(values)
 
 
-# ``_Cells`` is a batch of packed temporal values with their group numbers. ``min`` and ``max``
-# buffer at most ``_PIECES_MAX`` batches before they reduce them.
-_Cells = tuple[IntArray, TemporalVector]
-_PIECES_MAX = 256  # tuning only; tests vary it from 1 to 4
+# A batch of packed temporal values with their group numbers. ``min`` and ``max`` buffer at most
+# ``_BUFFERED_BATCHES_MAX`` batches before they reduce them.
+_TemporalBatch = tuple[IntArray, TemporalVector]
+_BUFFERED_BATCHES_MAX = 256  # tuning only; tests vary it from 1 to 4
 
 
 class ExtremeState(AggregateState):
-    """Each group's current minimum or maximum. Numbers of one type are held in arrays."""
+    """Each group's current minimum or maximum, in one of three forms.
+
+    * If ``kind`` is INT or FLOAT, ``best`` has the numbers, and ``seen`` marks the groups with one.
+    * If ``kind`` is OBJECT, ``values`` has Python values, and ``keys`` their sort keys.
+    * If ``kind`` is None, only temporal values of one type have come, if any. ``cells`` holds them
+      packed as integers.
+    """
 
     __slots__ = ("best", "cells", "keys", "kind", "seen", "values")
 
@@ -105,7 +116,7 @@ class ExtremeState(AggregateState):
         self.kind: Kind | None = None
         self.best: npt.NDArray[Any] = np.zeros(0)
         self.seen: npt.NDArray[np.bool_] = np.zeros(0, dtype=np.bool_)
-        self.cells: list[_Cells] = []  # buffered temporal values, while ``kind`` is None
+        self.cells: list[_TemporalBatch] = []  # buffered temporal values, while ``kind`` is None
         self.values: list[Any] = []
         self.keys: list[Any] = []
 
@@ -125,16 +136,18 @@ class ExtremeAggregate(Aggregate[ExtremeState]):
         groups, vector = present(groups, arguments[0])
         if not len(groups):
             return
-        if state.kind is None and self._keep_cells(state, groups, group_count, vector):
+        if state.kind is None and self._buffer_temporals(state, groups, group_count, vector):
             return
         if state.cells:
-            owners, best = self._best_cells(state.cells)
+            # A value of another type has come, so the buffered temporal values become objects.
+            owners, best = self._best_temporals(state.cells)
             state.kind = Kind.OBJECT
             state.cells = []
             self._update_values(state, owners, group_count, boxed(best))
-        # Reduce packed temporal values first, so that only each group's extreme becomes an object.
+        # Where arrays can do it, first reduce the chunk to each group's best rows, so that few
+        # values become Python objects.
         if cells := cell_operands(vector):
-            groups, vector = self._best_cells([(groups, cells[0])])
+            groups, vector = self._best_temporals([(groups, cells[0])])
         elif (
             group_count == 1
             and is_for_kernels(vector)
@@ -151,13 +164,13 @@ class ExtremeAggregate(Aggregate[ExtremeState]):
             typed = vector.kind in (Kind.INT, Kind.FLOAT)
             state.kind = vector.kind if typed else Kind.OBJECT
         elif state.kind is not Kind.OBJECT and state.kind is not vector.kind:
-            self._loosen(state)
+            self._switch_to_objects(state)
         if state.kind is Kind.OBJECT:
             self._update_values(state, groups, group_count, boxed(vector))
         else:
             self._update_typed(state, groups, group_count, vector.data)
 
-    def _keep_cells(
+    def _buffer_temporals(
         self, state: ExtremeState, groups: IntArray, group_count: int, vector: Vector
     ) -> bool:
         """Buffer dates or times in packed form, and return whether that was possible.
@@ -165,31 +178,38 @@ class ExtremeAggregate(Aggregate[ExtremeState]):
         All values must have one temporal type. Once the buffer is in use, values that arrive as
         Python objects are packed, too.
         """
-        kept = state.cells
-        cells = pack(boxed(vector)) if kept and not isinstance(vector, TemporalVector) else vector
+        batches = state.cells
+        cells = (
+            pack(boxed(vector)) if batches and not isinstance(vector, TemporalVector) else vector
+        )
         if not isinstance(cells, TemporalVector) or not is_ordinary(cells):
             return False
-        if kept and kept[0][1].type is not cells.type:
+        if batches and batches[0][1].type is not cells.type:
             return False
-        kept.append((groups, cells))
-        if sum([len(some) for some, _ in kept]) > 2 * group_count or len(kept) > _PIECES_MAX:
-            state.cells = [self._best_cells(kept)]
+        batches.append((groups, cells))
+        if (
+            sum([len(batch_groups) for batch_groups, _ in batches]) > 2 * group_count
+            or len(batches) > _BUFFERED_BATCHES_MAX
+        ):
+            state.cells = [self._best_temporals(batches)]
         return True
 
-    def _best_cells(self, pieces: list[_Cells]) -> _Cells:
+    def _best_temporals(self, batches: list[_TemporalBatch]) -> _TemporalBatch:
         """Reduce batches of temporal values to (group numbers, each group's min or max)."""
-        groups = np.concatenate([some for some, _ in pieces])
-        cells = cast(TemporalVector, Vector.concat([some for _, some in pieces]))
+        groups = np.concatenate([part for part, _ in batches])
+        cells = cast(TemporalVector, Vector.concat([part for _, part in batches]))
         rows = np.arange(len(groups))
-        owners = distinct_codes(groups)[1]
-        # The row number is the last key, so the first of equal values wins.
+        dense_groups = distinct_codes(groups)[1]
+        # Narrow the rows down key by key, always to those with the least key of their group. For
+        # max, ``~`` reverses the order. The last key is the row number, so the first of equal
+        # values wins.
         for key in [*order_keys(cells), ~rows if self.greatest else rows]:
             keys = ~key.take(rows) if self.greatest else key.take(rows)
-            least = np.full(owners.max() + 1, np.iinfo(np.int64).max)
-            np.minimum.at(least, owners, keys)
-            is_best = keys == least.take(owners)
+            least = np.full(dense_groups.max() + 1, np.iinfo(np.int64).max)
+            np.minimum.at(least, dense_groups, keys)
+            is_best = keys == least.take(dense_groups)
             rows = rows[is_best]
-            owners = owners[is_best]
+            dense_groups = dense_groups[is_best]
         return groups.take(rows), cells.take(rows)
 
     def _best_tuples(self, groups: IntArray, vector: TupleVector) -> tuple[IntArray, Vector]:
@@ -200,15 +220,16 @@ class ExtremeAggregate(Aggregate[ExtremeState]):
         first = vector.field(0)
         if not first.typed or first.null_mask().any() or np.isnan(first.data).any():
             return groups, vector
-        met, owners = distinct_codes(groups)
-        best = np.empty(len(met), first.data.dtype)
-        best[owners] = first.data
-        (np.maximum if self.greatest else np.minimum).at(best, owners, first.data)
-        rows = np.flatnonzero(first.data == best.take(owners))
+        distinct_groups, dense_groups = distinct_codes(groups)
+        best = np.empty(len(distinct_groups), first.data.dtype)
+        best[dense_groups] = first.data
+        (np.maximum if self.greatest else np.minimum).at(best, dense_groups, first.data)
+        rows = np.flatnonzero(first.data == best.take(dense_groups))
         return groups.take(rows), vector.take(rows)
 
     def _best_texts(self, groups: IntArray, vector: TextVector) -> tuple[IntArray, Vector]:
         """Reduce strings to (group numbers, each group's min or max), skipping duplicates."""
+        # Each string is a code into a dictionary. Encode (group, code) as one integer to sort them.
         width = int(vector.codes.max()) + 1
         groups, codes = np.divmod(distinct(groups * width + vector.codes), width)
         firsts = np.flatnonzero(np.diff(groups, prepend=-1))
@@ -241,7 +262,7 @@ class ExtremeAggregate(Aggregate[ExtremeState]):
             with np.errstate(invalid="ignore"):  # NaN is a valid input
                 best.at(state.best, groups, data)
 
-    def _loosen(self, state: ExtremeState) -> None:
+    def _switch_to_objects(self, state: ExtremeState) -> None:
         """Switch the state of ``min`` or ``max`` from typed arrays to arbitrary values."""
         seen = state.seen.tolist()
         state.values = [
@@ -275,7 +296,7 @@ class ExtremeAggregate(Aggregate[ExtremeState]):
 
     def finish(self, state: ExtremeState, group_count: int) -> Vector:
         if state.cells:
-            groups, cells = self._best_cells(state.cells)
+            groups, cells = self._best_temporals(state.cells)
             rows = np.zeros(group_count, np.int64)
             seen = np.zeros(group_count, np.bool_)
             rows[groups], seen[groups] = np.arange(len(groups)), True
@@ -352,7 +373,7 @@ class AggregateDefinition(NamedTuple):
     ignores_duplicates: bool = False
 
 
-# The aggregates that only the planner calls. ``_add`` enters those that a statement can name.
+# The aggregates that only the planner calls. Those that a statement can name are added below.
 _DEFINITIONS = {
     "avg_of_means": AggregateDefinition(AverageOfMeansAggregate, ignores_order=False),
     "avg_of_sums": AggregateDefinition(AverageOfSumsAggregate, ("sum", "count"), "avg_of_sums"),
@@ -363,7 +384,7 @@ _DEFINITIONS = {
 _OF_A_LIBRARY = AggregateDefinition(ignores_order=False)
 
 
-def _add(
+def _declare_aggregate(
     signature: str, text: str, definition: AggregateDefinition, rules: TypeRules | None = None
 ) -> None:
     """Declare an aggregate. The parser also needs its name, in ``syntax.trees.AGGREGATES``."""
@@ -373,24 +394,24 @@ def _add(
     _DEFINITIONS[name] = definition
 
 
-_add(
+_declare_aggregate(
     "avg(input :: INTEGER | FLOAT | DURATION) :: FLOAT | DURATION",
     "The average.",
     AggregateDefinition(AverageAggregate, ("sum", "count"), "avg_of_sums"),
 )
-_add(
+_declare_aggregate(
     "collect(input :: ANY) :: LIST<ANY>",
     "A list of the values, without nulls.",
     AggregateDefinition(CollectAggregate, ignores_order=False),
     rules=TypeRules(result="list of first", total=("any",)),
 )
-_add(
+_declare_aggregate(
     "count(input :: ANY) :: INTEGER",
     "The number of values that are not null; count(*) counts rows.",
     AggregateDefinition(CountAggregate, ("count",), "sum"),
     rules=TypeRules(total=("any",)),
 )
-_add(
+_declare_aggregate(
     "max(input :: ANY) :: ANY",
     "The greatest value.",
     AggregateDefinition(
@@ -398,7 +419,7 @@ _add(
     ),
     rules=TypeRules(result="first", total=("any",)),
 )
-_add(
+_declare_aggregate(
     "min(input :: ANY) :: ANY",
     "The least value.",
     AggregateDefinition(
@@ -406,27 +427,27 @@ _add(
     ),
     rules=TypeRules(result="first", total=("any",)),
 )
-_add(
+_declare_aggregate(
     "percentileCont(input :: FLOAT, percentile :: FLOAT) :: FLOAT",
     "The percentile (0.0 to 1.0) of the values, with linear interpolation.",
     AggregateDefinition(partial(PercentileAggregate, continuous=True)),
 )
-_add(
+_declare_aggregate(
     "percentileDisc(input :: INTEGER | FLOAT, percentile :: FLOAT) :: INTEGER | FLOAT",
     "The percentile (0.0 to 1.0) of the values, without interpolation.",
     AggregateDefinition(partial(PercentileAggregate, continuous=False)),
 )
-_add(
+_declare_aggregate(
     "stDev(input :: FLOAT) :: FLOAT",
     "The sample standard deviation.",
     AggregateDefinition(partial(DeviationAggregate, population=False), ignores_order=False),
 )
-_add(
+_declare_aggregate(
     "stDevP(input :: FLOAT) :: FLOAT",
     "The population standard deviation.",
     AggregateDefinition(partial(DeviationAggregate, population=True), ignores_order=False),
 )
-_add(
+_declare_aggregate(
     "sum(input :: INTEGER | FLOAT | DURATION) :: INTEGER | FLOAT | DURATION",
     "The sum.",
     AggregateDefinition(SumAggregate, ("sum",), "sum"),

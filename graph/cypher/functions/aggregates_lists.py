@@ -1,6 +1,10 @@
 """The aggregates that hold all their values: ``collect`` and the percentiles.
 
 They keep the vectors of each chunk, and sort them by group at the end (``values/nested/``).
+
+``aggregates_state.py`` defines the interface: ``update`` runs for each chunk of rows, in which
+``groups[i]`` is the group of row ``i``, and ``finish`` gives one value for each group. A *piece* is
+what one ``update`` adds: the group numbers, and the values that are not null.
 """
 
 from collections.abc import Iterator, Sequence
@@ -35,13 +39,14 @@ _SMALL_PIECES = 64  # tuning only; tests vary it from 2 to 4
 class ListsState(AggregateState):
     """Holds the values of each group in their order of arrival."""
 
-    __slots__ = ("_joined", "count", "fractions", "pieces")
+    __slots__ = ("_merged_count", "count", "fractions", "pieces")
 
     def __init__(self, budget: EvaluationBudget | None) -> None:
         super().__init__(budget)
         self.pieces: list[tuple[IntArray, Vector]] = []  # the group of each value, and the values
-        # ``count`` is the number of values. The first ``_joined`` pieces need no further merging.
-        self.count = self._joined = 0
+        # ``count`` is the number of values. The first ``_merged_count`` pieces need no further
+        # merging.
+        self.count = self._merged_count = 0
         self.fractions: dict[int, float] = {}  # the requested percentile of each group
 
     def extend(self, groups: IntArray, vector: Vector) -> None:
@@ -50,11 +55,13 @@ class ListsState(AggregateState):
         self.count += len(groups)
         if len(groups):
             self.pieces.append((groups, vector))
-        if len(self.pieces) - self._joined >= _SMALL_PIECES:
-            owners, values = zip(*self.pieces[self._joined :], strict=True)
+        if len(self.pieces) - self._merged_count >= _SMALL_PIECES:
+            owners, values = zip(*self.pieces[self._merged_count :], strict=True)
             if sum(map(len, owners)) < CHUNK_ROWS:
-                self.pieces[self._joined :] = [(np.concatenate(owners), concat_values(values))]
-            self._joined = len(self.pieces)
+                self.pieces[self._merged_count :] = [
+                    (np.concatenate(owners), concat_values(values))
+                ]
+            self._merged_count = len(self.pieces)
 
     def lists(self, group_count: int) -> Vector:
         """Return one list per group. This moves the values out of the state."""
@@ -68,6 +75,7 @@ class ListsState(AggregateState):
             and self.count > _FREED_AT_ONCE
             and isinstance(lists, ListVector)
         ):
+            # Freeing millions of Python objects at once would hold the GIL for too long.
             loose = [v for _, v in pieces if type(v) is Vector and not v.typed]
             self.budget.free_last(_FreedInPieces(cast(FlatLists, lists.table), loose))
         return lists
@@ -156,8 +164,8 @@ class PercentileAggregate(Aggregate[ListsState]):
         return float(fraction)
 
     def finish(self, state: ListsState, group_count: int) -> Vector:
-        pick = self._interpolated if self.continuous else self._occurring
-        groups = enumerate(_ascending(state, group_count))
+        pick = self._interpolated if self.continuous else self._nearest_rank
+        groups = enumerate(_sorted_groups(state, group_count))
         return tighten(
             [pick(each, state.fractions[group]) if each else None for group, each in groups]
         )
@@ -171,14 +179,14 @@ class PercentileAggregate(Aggregate[ListsState]):
             return values[lower]
         return values[lower] * (1 - part) + values[lower + 1] * part
 
-    def _occurring(self, values: Sequence[float], fraction: float) -> float:
+    def _nearest_rank(self, values: Sequence[float], fraction: float) -> float:
         """Pick the percentile from the sorted values by the nearest-rank method."""
         position = fraction * len(values)
         whole = int(position)
         return values[whole if position != whole or whole == 0 else whole - 1]
 
 
-def _ascending(state: ListsState, group_count: int) -> Iterator[Sequence[Any]]:
+def _sorted_groups(state: ListsState, group_count: int) -> Iterator[Sequence[Any]]:
     """Sort each group's numbers. NumPy sorts typed ones, and puts NaN last as Cypher does."""
     lists = state.lists(group_count)
     if isinstance(lists, ListVector) and (numbers := cast(FlatLists, lists.table).elements).typed:

@@ -6,6 +6,11 @@ double-double precision. Durations sum part by part. The deviation combines per-
 squares (Chan, Golub, LeVeque 1979), which stays accurate where the sum of squares would not.
 
 A plan may give ``sum`` and ``avg`` a second argument, which says how many rows each row stands for.
+
+``aggregates_state.py`` defines the interface: ``update`` runs for each chunk of rows, in which
+``groups[i]`` is the group of row ``i``, and ``finish`` gives one value for each group. ``SumState``
+does the adding for ``sum`` and ``avg``. *Double-double* means that a float sum is kept together
+with its rounding error (``double_double.py``).
 """
 
 from collections import Counter
@@ -47,9 +52,10 @@ _EXACT_FLOAT = 2**53
 
 
 class SumState(AggregateState):
-    """Each group's sums of integers and of floats. A single float makes the result a Float.
+    """Each group's sums of integers, floats and durations, in arrays indexed by group number.
 
-    ``precise``: the rounding errors of ``floats`` are kept, and the sums do not overflow.
+    A group's total is ``integers + exact + floats + errors``, and a single float makes it a Float.
+    With ``precise``, the rounding errors of ``floats`` are kept, and the sums do not overflow.
     """
 
     __slots__ = (
@@ -76,7 +82,7 @@ class SumState(AggregateState):
         # Each group's arbitrary-precision sum, used once ``bound`` shows that 64 bits might
         # overflow.
         self.exact: dict[int, int] = {}
-        self.bound = 0.0
+        self.bound = 0.0  # an upper bound on the magnitude of every sum in ``integers``
         # The same for the counts, because weighted rows can stand for more than 2**63 values.
         self.exact_counts: Counter[int] = Counter()
         self.count_bound = 0.0
@@ -104,7 +110,7 @@ class SumState(AggregateState):
         self.add_weights(groups, weights)
         if vector.kind is Kind.FLOAT:
             self._add_floats(groups, group_count, vector.data, weights)
-        elif vector.kind is Kind.INT and _magnitude(vector.data * 1.0 * weights) < SAFE_SUM:
+        elif vector.kind is Kind.INT and _sum_bound(vector.data * 1.0 * weights) < SAFE_SUM:
             self._add_integers(groups, group_count, vector.data * weights)
         else:
             values = boxed(vector)
@@ -146,7 +152,7 @@ class SumState(AggregateState):
 
     def _add_integers(self, groups: IntArray, group_count: int, data: IntArray) -> None:
         self.integers = grown(self.integers, group_count)
-        self.bound += _magnitude(data)
+        self.bound += _sum_bound(data)
         if self.bound < SAFE_SUM:
             if group_count == 1:
                 self.integers[0] += data.sum()
@@ -190,6 +196,7 @@ class SumState(AggregateState):
         return np.where(ordinary, data, 0.0)
 
     def _add_mixed(self, groups: IntArray, group_count: int, values: list[Any], name: str) -> None:
+        """Add Python values of any type, after separating the integers, floats and durations."""
         integer_rows: list[int] = []
         float_rows: list[int] = []
         for row, value in enumerate(values):
@@ -230,7 +237,7 @@ class SumState(AggregateState):
         return integer + Fraction(rounded) + Fraction(self.errors[group].item())
 
 
-def _magnitude(data: IntArray) -> float:
+def _sum_bound(data: IntArray) -> float:
     """An upper bound on the sum of the absolute values.
 
     A cheap bound is tried first. If that is large, the sum itself is computed in floats.
@@ -259,25 +266,28 @@ class SumAggregate(Aggregate[SumState]):
             state.add(groups, group_count, vector, self.name)
 
     def finish(self, state: SumState, group_count: int) -> Vector:
+        # If all groups have only integers, or all only floats, the array is the result.
         if not state.durations and not state.exact:
             floats = grown(state.float_counts, group_count)[:group_count] > 0
             if not floats.any():
                 return Vector(Kind.INT, grown(state.integers, group_count)[:group_count])
             if floats.all() and not len(state.integers):
                 return Vector(Kind.FLOAT, state.floats[:group_count])
-        return tighten([_sum(state.total(group, "sum")) for group in range(group_count)])
+        return tighten(
+            [_as_cypher_value(state.total(group, "sum")) for group in range(group_count)]
+        )
 
     def of_values(self, values: list[Any]) -> Any:
         types = set(map(type, values))
         if types <= {int}:
-            return _sum(sum(values))
+            return _as_cypher_value(sum(values))
         if types == {float}:
             # Avoid sum(), whose rounding changed in Python 3.12.
             return reduce(add, values, 0.0)
         return super().of_values(values)
 
 
-def _sum(total: Any) -> Any:
+def _as_cypher_value(total: Any) -> Any:
     """Convert a result of ``SumState.total`` to a Cypher value. A tuple is a duration."""
     if type(total) is tuple:
         return arithmetic.exact_duration(*total)

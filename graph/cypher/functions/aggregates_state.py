@@ -92,6 +92,7 @@ def add_counts(counts: IntArray, groups: IntArray) -> None:
 
 def present(groups: IntArray, vector: Vector) -> tuple[IntArray, Vector]:
     """Drop the rows whose value is null, and return the remaining groups and values."""
+    # These kinds are plain arrays, in which ``valid`` marks the rows that are not null.
     if vector.kind < Kind.STRING:
         if vector.valid is None or vector.valid.all():
             return groups, Vector(vector.kind, vector.data)

@@ -139,7 +139,7 @@ class Family:
         def decorate(implementation: ImplementationT) -> ImplementationT:
             demand = demand_of(implementation)
             assert not (demand and needs_context), "a function with a context asks its budget"
-            call = implementation if demand is None else _admitted(implementation, demand)
+            call = implementation if demand is None else _with_memory_check(implementation, demand)
             has_context = needs_context or demand is not None
             for declaration in declared:
                 name = declaration.description.name
@@ -162,7 +162,9 @@ class Family:
         return decorate
 
 
-def _admitted(implementation: Implementation, demand: Demand) -> Implementation:
+def _with_memory_check(implementation: Implementation, demand: Demand) -> Implementation:
+    """Wrap a function so that it first checks the memory that ``demand`` estimates for the call."""
+
     def call(context: Context, *arguments: Any) -> Any:
         admit(demand, arguments, context)
         return implementation(*arguments)

@@ -9,6 +9,10 @@ by their *width*: the length of the longer string, rounded up to an odd number. 
 group become a matrix with one row per character position and one column per string, so that one
 NumPy operation compares a position in all pairs. ``ours`` and ``theirs`` are the matrices of the
 first and second argument. ``is_ours`` and ``is_theirs`` mark their cells that are not padding.
+
+For example, ``"ab"`` and ``"abc"`` have the width 3. As first arguments they are the two columns of
+a matrix with three rows, in which the last cell of ``"ab"`` is padding. The table ``KERNELS`` at
+the end names the entry points. ``library/apoc/texts.py`` has the plain definition of each measure.
 """
 
 from collections.abc import Callable
@@ -37,7 +41,7 @@ _COMPARED_MAX = 1 << 22  # tuning only; tests vary it from 1 to 256
 _LETTERS_PER_STEP_MIN = 40  # tuning only; tests vary it from 0 to 2
 
 
-def _of_pairs(measure: Any, kind: Kind, context: Context, node: object, *columns: Vector) -> Any:
+def _run_measure(measure: Any, kind: Kind, context: Context, node: object, *columns: Vector) -> Any:
     """Convert two columns to ``Letters``, and return their ``measure`` as a vector of ``kind``."""
     length = max(map(len, columns))
     sides = [
@@ -74,7 +78,7 @@ def fuzzy(context: Context, first: Letters, second: Letters) -> Array:
 def hamming(context: Context, first: Letters, second: Letters) -> Array | None:
     """Count the differing positions. Return None if any pair differs in length."""
     lengths_match = (first.lengths == second.lengths).all()
-    counts = _by_width(context, _differences, first, second) if lengths_match else None
+    counts = _count_by_width(context, _differences, first, second) if lengths_match else None
     return None if counts is None else counts[0].astype(np.int64)
 
 
@@ -82,7 +86,7 @@ def _differences(ours: Array, exists: Array, theirs: Array, _: Array) -> list[Ar
     return [(ours != theirs) & exists]
 
 
-def _by_width(
+def _count_by_width(
     context: Context, count: Callable[..., list[Array]], first: Letters, second: Letters
 ) -> Array | None:
     """Count, for each pair of strings, the cells that the function ``count`` marks.
@@ -112,7 +116,7 @@ def dice(context: Context, first: Letters, second: Letters) -> Array | None:
 
     A bigram is a pair of adjacent characters within a word.
     """
-    if (counts := _by_width(context, _shared_bigrams, first, second)) is None:
+    if (counts := _count_by_width(context, _shared_bigrams, first, second)) is None:
         return None
     return np.asarray(2 * counts[0] / np.maximum(counts[1] + counts[2], 1))
 
@@ -124,12 +128,13 @@ def _shared_bigrams(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array
     theirs, is_theirs = _bigrams(theirs, is_theirs, bits)
     width = len(ours)
     theirs = np.tile(theirs * is_theirs, (2, 1))
-    # The nth occurrence of a bigram needs n equal ones: more of theirs than earlier ones of ours.
-    spare = np.zeros(ours.shape, np.min_scalar_type(-width - 1))
+    # A bigram that occurs twice in our string must occur twice in theirs to match both times. So
+    # count the equal bigrams of theirs, and subtract the equal ones that come earlier in ours.
+    surplus = np.zeros(ours.shape, np.min_scalar_type(-width - 1))
     for shift in range(1, width + 1):
-        spare += (ours == theirs[shift : shift + width]).view(np.int8)
-        spare[shift:] -= (ours[shift:] == ours[:-shift]).view(np.int8)
-    return [(spare > 0) & is_ours, is_ours, is_theirs]
+        surplus += (ours == theirs[shift : shift + width]).view(np.int8)
+        surplus[shift:] -= (ours[shift:] == ours[:-shift]).view(np.int8)
+    return [(surplus > 0) & is_ours, is_ours, is_theirs]
 
 
 def _bigrams(letters: Array, exists: Array, bits: int) -> tuple[Array, Array]:
@@ -141,7 +146,7 @@ def _bigrams(letters: Array, exists: Array, bits: int) -> tuple[Array, Array]:
 
 def jaro_winkler(context: Context, first: Letters, second: Letters) -> Array | None:
     """Compute the Jaro-Winkler distance, which is 1 minus the similarity."""
-    if (counts := _by_width(context, _matches, first, second)) is None:
+    if (counts := _count_by_width(context, _jaro_matches, first, second)) is None:
         return None
     count, swapped, prefix = counts
     with np.errstate(invalid="ignore"):
@@ -162,10 +167,12 @@ def _matrices(texts: Letters, rows: IntArray, width: int) -> tuple[Array, Array]
     return letters, np.arange(width, dtype=np.int16)[:, None] < lengths
 
 
-def _matches(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> list[Array]:
-    """Mark the matches, those that are out of order, and the letters of the common prefix.
+def _jaro_matches(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> list[Array]:
+    """Mark Jaro's matches, those that are out of order, and the letters of the common prefix.
 
-    Their positions have descending even weights, so that a maximum finds the first one of a window.
+    Two equal letters match if their positions are close enough, that is, within a *window*. Each of
+    their positions has a *weight*: 6, 4, 2 for three letters, and 0 for padding. So the maximum
+    over a window finds its first candidate, and the lowest bit stays free to mark equal letters.
     """
     width = len(ours)
     reach = max(width // 2 - 1, 0)
@@ -174,23 +181,27 @@ def _matches(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> li
         np.arange(2 * width, 0, -2, dtype=np.min_scalar_type(2 * width + 1))[:, None] * is_theirs
     )
     # First pass: match each of our letters with the first equal, unmatched letter in its window.
-    free = weights.copy()
+    unmatched_weights = weights.copy()
     is_matched = np.empty_like(is_ours)
     candidates = []  # for each of our positions, which letters of its window are equal
     for position, window in enumerate(windows):
         candidates.append((theirs[window] == ours[position]).view(np.uint8))  # a view saves a cast
-        first = (candidates[position] * free[window]).max(axis=0) * is_ours[position]
-        free[window] *= (free[window] != first).view(np.uint8)
+        first = (candidates[position] * unmatched_weights[window]).max(axis=0) * is_ours[position]
+        unmatched_weights[window] *= (unmatched_weights[window] != first).view(np.uint8)
         is_matched[position] = first
     # Second pass: compare the nth matched letters of both strings, to find transpositions.
-    taken = weights - free
+    matched_weights = weights - unmatched_weights
     in_order = np.empty_like(is_ours)
-    last = np.zeros_like(taken[0])  # the weight of their last match that has been compared
+    last_weight = np.zeros_like(
+        matched_weights[0]
+    )  # the weight of their last match that has been compared
     for position, window in enumerate(windows):  # the nth matches of both are within reach, too
         # The subtraction wraps around, so that their next match becomes the greatest.
-        step = ((taken[window] - last) | candidates[position]).max(axis=0) * is_matched[position]
+        step = ((matched_weights[window] - last_weight) | candidates[position]).max(
+            axis=0
+        ) * is_matched[position]
         in_order[position] = is_equal = step & 1
-        last += step - is_equal
+        last_weight += step - is_equal
     # The Winkler bonus counts a common prefix of at most four letters.
     same = (ours[:4] == theirs[:4]) & is_ours[:4] & is_theirs[:4]
     for position in range(1, len(same)):
@@ -199,10 +210,10 @@ def _matches(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> li
 
 
 KERNELS: dict[str, Callable[..., Vector | None]] = {
-    "levenshtein": partial(_of_pairs, levenshtein, Kind.INT),
-    "similarity": partial(_of_pairs, similarity, Kind.FLOAT),
-    "fuzzy": partial(_of_pairs, fuzzy, Kind.BOOL),
-    "hamming": partial(_of_pairs, hamming, Kind.INT),
-    "dice": partial(_of_pairs, dice, Kind.FLOAT),
-    "jaro_winkler": partial(_of_pairs, jaro_winkler, Kind.FLOAT),
+    "levenshtein": partial(_run_measure, levenshtein, Kind.INT),
+    "similarity": partial(_run_measure, similarity, Kind.FLOAT),
+    "fuzzy": partial(_run_measure, fuzzy, Kind.BOOL),
+    "hamming": partial(_run_measure, hamming, Kind.INT),
+    "dice": partial(_run_measure, dice, Kind.FLOAT),
+    "jaro_winkler": partial(_run_measure, jaro_winkler, Kind.FLOAT),
 }

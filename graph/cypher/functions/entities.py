@@ -1,6 +1,11 @@
 """Implements Cypher's functions of nodes, relationships and paths, such as ``id`` and ``labels``.
 
 ``definition.py`` explains how a function is declared.
+
+Most functions have two forms. The decorated one handles a single value. The private one above it is
+its vectorized form, which handles a column of ids, and returns None to have a column done row by
+row. A stored entity is a reference (``NodeRef``), whose data is read from ``context.root``, the
+graph. A *virtual* entity (``Node``) is not stored, and carries its own data.
 """
 
 from collections.abc import Callable, Sequence
@@ -39,7 +44,7 @@ FAMILY = Family("Scalar")
 _ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
 
 
-def _ids(context: Context, vector: Vector) -> Vector:
+def _id_column(context: Context, vector: Vector) -> Vector:
     return Vector(Kind.INT, vector.data, vector.valid)
 
 
@@ -48,7 +53,7 @@ def _ids(context: Context, vector: Vector) -> Vector:
     "The id of a node or relationship.",
     replaced_by="elementId",
     rules=TypeRules(total=("node", "relationship"), is_accessor=True),
-    vector=of_column(_ids, *_ENTITIES),
+    vector=of_column(_id_column, *_ENTITIES),
 )
 def entity_id(value: Any) -> int:
     if isinstance(value, (NodeRef, RelationshipRef, Node, Relationship)):
@@ -56,7 +61,7 @@ def entity_id(value: Any) -> int:
     raise wrong_type("id", "a Node or Relationship", value)
 
 
-def _element_ids(context: Context, vector: Vector) -> Vector:
+def _element_id_column(context: Context, vector: Vector) -> Vector:
     database = context.root.database
     name = node_element_id if vector.kind is Kind.NODE else relationship_element_id
     ids = [name(database, number) for number in vector.data.tolist()]
@@ -69,7 +74,7 @@ def _element_ids(context: Context, vector: Vector) -> Vector:
     rules=TypeRules(total=("node", "relationship"), is_accessor=True),
     needs_context=True,
     reads=None,
-    vector=of_column(_element_ids, *_ENTITIES),
+    vector=of_column(_element_id_column, *_ENTITIES),
 )
 def element_id(context: Context, value: Any) -> str:
     if isinstance(value, NodeRef | Node):
@@ -79,11 +84,12 @@ def element_id(context: Context, value: Any) -> str:
     raise wrong_type("elementId", "a Node or Relationship", value)
 
 
-def _labels(context: Context, vector: Vector) -> Vector | None:
+def _labels_column(context: Context, vector: Vector) -> Vector | None:
     """The vectorized ``labels()``, in which nodes with the same labels share one list."""
     if vector.valid is not None:
         return None
     numbers, sets = context.root.label_sets(vector.data)
+    # A node without labels may have been deleted, which the plain form reports as an error.
     if context.check_deleted and () in sets:
         return None
     if len(vector) < NESTED_ROWS_MIN:
@@ -91,11 +97,15 @@ def _labels(context: Context, vector: Vector) -> Vector | None:
     counts = np.fromiter(map(len, sets), np.int64, len(sets))
     names = list(chain.from_iterable(sets))
     # Dictionary encoding pays only if many nodes share their labels.
-    elements = _coded(names) if 2 * len(sets) <= len(vector) else Vector.objects(names, Kind.STRING)
+    elements = (
+        _dictionary_encoded(names)
+        if 2 * len(sets) <= len(vector)
+        else Vector.objects(names, Kind.STRING)
+    )
     return ListVector(numbers, FlatLists(counts, elements))
 
 
-def _coded(names: Sequence[str]) -> Vector:
+def _dictionary_encoded(names: Sequence[str]) -> Vector:
     return TextList().add(Vector.objects(names, Kind.STRING))
 
 
@@ -105,7 +115,7 @@ def _coded(names: Sequence[str]) -> Vector:
     category="List",
     rules=TypeRules(total=("node",), is_accessor=True),
     needs_context=True,
-    vector=of_column(_labels, Kind.NODE),
+    vector=of_column(_labels_column, Kind.NODE),
     reads="label",
 )
 def labels(context: Context, value: Any) -> list[str]:
@@ -119,7 +129,7 @@ def labels(context: Context, value: Any) -> list[str]:
     return found
 
 
-def _types(context: Context, vector: Vector) -> Vector:
+def _type_column(context: Context, vector: Vector) -> Vector:
     root = context.root
     types = root.relationship_types(vector.data)
     if vector.valid is None and (not len(types) or types.min() >= 0):
@@ -127,7 +137,7 @@ def _types(context: Context, vector: Vector) -> Vector:
         if len(known) > len(types):
             return Vector.objects([known[number] for number in types.tolist()], Kind.STRING)
         if len(vector) >= CODED_ROWS_MIN:
-            return _coded(tuple(known)).take(types)
+            return _dictionary_encoded(tuple(known)).take(types)
         return Vector.objects(tuple(known), Kind.STRING).take(types)
     return with_nulls(Vector.objects(type_names(vector.data, context), Kind.STRING), vector.valid)
 
@@ -138,7 +148,7 @@ def _types(context: Context, vector: Vector) -> Vector:
     rules=TypeRules(total=("relationship",), is_accessor=True),
     needs_context=True,
     reads=None,
-    vector=of_column(_types, Kind.RELATIONSHIP),
+    vector=of_column(_type_column, Kind.RELATIONSHIP),
 )
 def relationship_type(context: Context, value: Any) -> str | None:
     if isinstance(value, Relationship):  # a virtual relationship
@@ -149,7 +159,7 @@ def relationship_type(context: Context, value: Any) -> str | None:
     return type_names(np.array([value.id], np.int64), context)[0] if entry is None else entry[0]
 
 
-def _properties(context: Context, vector: Vector) -> Vector | None:
+def _properties_column(context: Context, vector: Vector) -> Vector | None:
     """The vectorized ``properties()``. It makes at most one object for each entity."""
     root = context.root
     if vector.valid is not None or len(vector) < _KEYS_ROWS_MIN:
@@ -171,24 +181,26 @@ def _properties(context: Context, vector: Vector) -> Vector | None:
     "The properties of a node or relationship as a map.",
     rules=TypeRules(total=("node", "relationship"), is_accessor=True),
     needs_context=True,
-    vector=of_column(_properties, *_ENTITIES),
+    vector=of_column(_properties_column, *_ENTITIES),
     reads="key",
 )
 def properties(context: Context, value: Any) -> dict[str, Any] | None:
     return properties_of(value, context)
 
 
-def _keys(context: Context, vector: Vector) -> Vector | None:
+def _keys_column(context: Context, vector: Vector) -> Vector | None:
     """The vectorized ``keys()``. It reads no property values, and builds one list per entity."""
     if vector.valid is not None or len(vector) < _KEYS_ROWS_MIN:
         return None
     ids, places = distinct_codes(vector.data)
-    held = dict(context.root.keys_held(ids, of_nodes=vector.kind is Kind.NODE))
-    rows = np.concatenate([ids[:0], *held.values()])
-    counts = np.fromiter(map(len, held.values()), np.int64, len(held))
-    names = _coded(list(held)).take(np.arange(len(held)).repeat(counts))
+    # For each key, the entities that have it. The next lines invert that to each entity's keys.
+    rows_by_key = dict(context.root.keys_held(ids, of_nodes=vector.kind is Kind.NODE))
+    rows = np.concatenate([ids[:0], *rows_by_key.values()])
+    counts = np.fromiter(map(len, rows_by_key.values()), np.int64, len(rows_by_key))
+    names = _dictionary_encoded(list(rows_by_key)).take(np.arange(len(rows_by_key)).repeat(counts))
     sizes = np.bincount(rows, minlength=len(ids))
     lists = ListVector.of_elements(sizes, names.take(stable_order([rows])))
+    # An entity without keys may have been deleted, which the plain form reports as an error.
     if context.check_deleted and not lists.sizes.all():
         return None
     counted_lists(lists, context)
@@ -201,7 +213,7 @@ def _keys(context: Context, vector: Vector) -> Vector | None:
     category="List",
     rules=TypeRules(total=("node", "relationship"), is_accessor=True),
     needs_context=True,
-    vector=of_column(_keys, *_ENTITIES),
+    vector=of_column(_keys_column, *_ENTITIES),
     reads="key",
 )
 def keys(context: Context, value: Any) -> list[str]:
@@ -219,7 +231,7 @@ def values(context: Context, value: Any) -> list[Any]:
     return list((properties_of(value, context) or {}).values())
 
 
-def _degrees(direction: str, context: Context, nodes: Vector) -> Vector | None:
+def _degree_column(direction: str, context: Context, nodes: Vector) -> Vector | None:
     if nodes.valid is not None:
         return None
     return Vector(Kind.INT, context.root.degree(nodes.data, direction))
@@ -243,16 +255,16 @@ for _name, _direction, _text in (
         f"{_name}(node :: NODE) :: INTEGER",
         _text,
         needs_context=True,
-        vector=of_column(partial(_degrees, _direction), Kind.NODE),
+        vector=of_column(partial(_degree_column, _direction), Kind.NODE),
         reads="type",
     )(_degree(_name, _direction))
 
 
-def _end(end: int, context: Context, vector: Vector) -> Vector:
-    return Vector(Kind.NODE, _ends(context, vector.data, end), vector.valid)
+def _end_node_column(end: int, context: Context, vector: Vector) -> Vector:
+    return Vector(Kind.NODE, _end_node_ids(context, vector.data, end), vector.valid)
 
 
-def _ends(context: Context, ids: IntArray, end: int) -> IntArray:
+def _end_node_ids(context: Context, ids: IntArray, end: int) -> IntArray:
     """The start (0) or end (1) nodes of relationships, including deleted relationships."""
     nodes: IntArray = context.root.relationship_ends(ids)[end]
     deleted = context.deleted_relationships
@@ -265,6 +277,7 @@ def _ends(context: Context, ids: IntArray, end: int) -> IntArray:
 
 
 def _end_of(context: Context, value: Any, end: int, name: str) -> NodeRef | Node:
+    """Return the start node of a relationship if ``end`` is 0, and its end node if it is 1."""
     if isinstance(value, DeletedRelationship) and (gone := value.ends[end]) is not None:
         return gone
     # A virtual relationship between stored nodes carries the ids of its ends.
@@ -275,7 +288,7 @@ def _end_of(context: Context, value: Any, end: int, name: str) -> NodeRef | Node
     entry = context.root.relationship_entry(value.id)
     if entry is not None:
         return NodeRef(entry[1:][end])
-    return NodeRef(_ends(context, np.array([value.id], np.int64), end).item(0))
+    return NodeRef(_end_node_ids(context, np.array([value.id], np.int64), end).item(0))
 
 
 @FAMILY.add(
@@ -284,7 +297,7 @@ def _end_of(context: Context, value: Any, end: int, name: str) -> NodeRef | Node
     rules=TypeRules(is_accessor=True),
     needs_context=True,
     reads=None,
-    vector=of_column(partial(_end, 0), Kind.RELATIONSHIP),
+    vector=of_column(partial(_end_node_column, 0), Kind.RELATIONSHIP),
 )
 def start_node(context: Context, value: Any) -> NodeRef | Node:
     return _end_of(context, value, 0, "startNode")
@@ -296,7 +309,7 @@ def start_node(context: Context, value: Any) -> NodeRef | Node:
     rules=TypeRules(is_accessor=True),
     needs_context=True,
     reads=None,
-    vector=of_column(partial(_end, 1), Kind.RELATIONSHIP),
+    vector=of_column(partial(_end_node_column, 1), Kind.RELATIONSHIP),
 )
 def end_node(context: Context, value: Any) -> NodeRef | Node:
     return _end_of(context, value, 1, "endNode")

@@ -2,6 +2,9 @@
 
 They implement ``s"..."``, map comprehensions, ``IS BEFORE``, and the extended ``toString`` of
 Cypher 25.
+
+Their names begin with ``@``. For example, the parser rewrites ``s"Hello {name}!"`` to
+``@interpolate('Hello ', name, '!')``.
 """
 
 from typing import Any

@@ -1,11 +1,19 @@
-"""Kernels of Arrow and NumPy that compute a function for a whole column.
+"""Fast forms of scalar functions, which compute a whole column with Arrow or NumPy.
 
-A function names its kernel by ``kernel=``. The kernel gets the context, the first argument as a
-column without nulls, and the other arguments as constants that are not null. One of ``OF_COLUMNS``
-also gets the calling node, and all arguments as vectors, a constant as one row.
+Such a form is called a *kernel*. A function's declaration names it, as ``toLower`` does by
+``kernel="lower"``, and the evaluator tries ``called("lower", ...)`` for a long column. A kernel
+answers only for inputs on which it is known to equal the function's plain definition. For any other
+input, and for one that would raise an error, it returns None, and the plain function runs row by
+row.
 
-A kernel answers only for inputs on which it is known to equal the function's plain definition. For
-any other input, and for one that would raise an error, it returns None, and the definition decides.
+The tables at the end list the kernels:
+
+* One in ``KERNELS`` gets the context, the first argument as a column without nulls, and the other
+  arguments as constants that are not null, as in ``left(n.name, 3)``.
+* One in ``OF_COLUMNS`` also gets the call's node in the syntax tree, and all arguments as columns,
+  as in ``left(n.name, n.count)``. A constant is then a column of one row.
+
+The other public functions do the same for operators on strings, such as ``+``, ``<`` and IN.
 """
 
 import hashlib
@@ -95,18 +103,18 @@ def called(
             return None
         return where_present(arguments, partial(OF_COLUMNS[name], context, node))
     constants = [boxed(each.slice(0, 1))[0] for each in arguments[1:]]
-    if not all(map(_is_plain, constants)):
+    if not all(map(_is_int_or_text, constants)):
         return None
-    if name in _OF_TEXTS and arguments[0].kind is not Kind.STRING:
+    if name in _STRING_KERNELS and arguments[0].kind is not Kind.STRING:
         return None
     return where_present(arguments[:1], lambda column: KERNELS[name](context, column, *constants))
 
 
-def _is_plain(constant: Any) -> bool:
+def _is_int_or_text(constant: Any) -> bool:
     return from_strings([constant]) is not None if type(constant) is str else type(constant) is int
 
 
-def _of_texts(operation: Callable[..., Array | None], *types: type) -> Kernel:
+def _string_kernel(operation: Callable[..., Array | None], *types: type) -> Kernel:
     """Make a kernel from an operation on an array of strings, and on constants of ``types``."""
 
     def kernel(context: Context, column: Vector, *constants: Any) -> Vector | None:
@@ -116,12 +124,13 @@ def _of_texts(operation: Callable[..., Array | None], *types: type) -> Kernel:
             return None
         if (texts := text_array(column)) is None:
             return None
-        return _result(operation(texts, *constants), context)
+        return _checked_vector(operation(texts, *constants), context)
 
     return kernel
 
 
-def _result(array: Array | None, context: Context) -> Vector | None:
+def _checked_vector(array: Array | None, context: Context) -> Vector | None:
+    """Convert an Arrow array to a vector, after checking that its memory fits the budget."""
     if array is None:
         return None
     context.budget.expect(array.nbytes)
@@ -139,7 +148,7 @@ def _lengths(texts: Array) -> Array:
 
 def _length(context: Context, column: Vector) -> Vector | None:
     """Measure strings in Arrow. Return None for Python strings, which store their lengths."""
-    return None if type(column) is Vector else _of_texts(_lengths)(context, column)
+    return None if type(column) is Vector else _string_kernel(_lengths)(context, column)
 
 
 def _sliced(texts: Array, start: int, stop: int = _POSITION_MAX) -> Array:
@@ -182,7 +191,7 @@ def _index_of(texts: Array, part: str) -> Array | None:
     return compute.find_substring(texts, part) if part and is_ascii(texts) else None  # in bytes
 
 
-def _parsed(kind: Any, texts: Array) -> Array | None:
+def _parse_numbers(kind: Any, texts: Array) -> Array | None:
     """Parse numbers that have only digits, a minus sign and a point."""
     data = text_bytes(texts)
     # The only other character in this range is the slash, which Arrow refuses.
@@ -195,7 +204,7 @@ def _parsed(kind: Any, texts: Array) -> Array | None:
         return None
 
 
-def _of_floats(name: str) -> Kernel:
+def _float_kernel(name: str) -> Kernel:
     """Make a kernel from a function that Arrow and Python both take from the C library."""
 
     def kernel(context: Context, column: Vector) -> Vector | None:
@@ -215,7 +224,7 @@ def _digests(algorithm: str, context: Context, column: Vector) -> Vector | None:
         return None
     hashed: Callable[[bytes], Any] = partial(hashlib.new, algorithm, usedforsecurity=False)
     digests = [hashed(data).hexdigest() for data in to_numpy(texts.view(pa.large_binary()))]
-    return _result(from_strings(digests), context)
+    return _checked_vector(from_strings(digests), context)
 
 
 def _to_string(context: Context, column: Vector) -> Vector | None:
@@ -223,7 +232,7 @@ def _to_string(context: Context, column: Vector) -> Vector | None:
         return column
     if column.kind is Kind.OBJECT:
         return temporal_kernels.iso_texts(context, column)
-    return _result(number_texts(column), context)
+    return _checked_vector(number_texts(column), context)
 
 
 def number_texts(column: Vector) -> Array | None:
@@ -232,15 +241,20 @@ def number_texts(column: Vector) -> Array | None:
         return None
     if column.kind is Kind.INT:
         return from_numbers(column.data).cast(pa.large_string())
-    sizes = np.abs(column.data)
-    # Cypher writes other floats with an exponent. Those few are written one by one.
-    others = ~((sizes >= 1e-3) & (sizes < 1e7)) | (sizes == np.floor(sizes))
+    magnitudes = np.abs(column.data)
+    # Arrow writes whole, tiny and huge floats in another way than Cypher. Those are written one by
+    # one.
+    is_irregular = ~((magnitudes >= 1e-3) & (magnitudes < 1e7)) | (
+        magnitudes == np.floor(magnitudes)
+    )
     texts = from_numbers(column.data).cast(pa.large_string())
-    if not others.any():
+    if not is_irregular.any():
         return texts
-    written = from_strings(list(map(float_text, column.data[others].tolist())))
+    written = from_strings(list(map(float_text, column.data[is_irregular].tolist())))
     # Append the rewritten texts to the array, and point their rows to them.
-    places = np.where(others, len(others) + others.cumsum() - 1, np.arange(len(others)))
+    places = np.where(
+        is_irregular, len(is_irregular) + is_irregular.cumsum() - 1, np.arange(len(is_irregular))
+    )
     return written and taken(pa.concat_arrays([texts, written]), places)
 
 
@@ -250,7 +264,7 @@ def _split(context: Context, column: Vector, delimiter: Any) -> Vector | None:
     if len(text_bytes(texts)) > 8 * COPIED_ELEMENTS_MAX * len(delimiter):
         return None
     lists = compute.split_pattern(texts, delimiter)
-    if (parts := _result(lists.values, context)) is None:
+    if (parts := _checked_vector(lists.values, context)) is None:
         return None
     sizes = np.diff(to_numpy(lists.offsets)).astype(np.int64)
     return counted_lists(ListVector.of_elements(sizes, parts), context)
@@ -265,7 +279,9 @@ def _in_pieces(operation: Callable[[Array], Array], texts: Array, context: Conte
     return pa.concat_arrays(results)
 
 
-def _with_pattern(column: Vector, pattern: Any, *, is_whole: bool) -> tuple[Array, str] | None:
+def _texts_and_re2_pattern(
+    column: Vector, pattern: Any, *, is_whole: bool
+) -> tuple[Array, str] | None:
     """Return the strings in Arrow and the pattern in RE2's syntax, or None if RE2 is unsuitable."""
     translated = in_re2(pattern, is_whole=is_whole) if type(pattern) is str else None
     if translated is None or (texts := text_array(column)) is None:
@@ -275,7 +291,7 @@ def _with_pattern(column: Vector, pattern: Any, *, is_whole: bool) -> tuple[Arra
 
 
 def _matches(context: Context, column: Vector, pattern: Any) -> Vector | None:
-    if (prepared := _with_pattern(column, pattern, is_whole=True)) is None:
+    if (prepared := _texts_and_re2_pattern(column, pattern, is_whole=True)) is None:
         return None
     match = partial(compute.match_substring_regex, pattern=prepared[1])
     return to_vector(_in_pieces(match, prepared[0], context))
@@ -284,11 +300,11 @@ def _matches(context: Context, column: Vector, pattern: Any) -> Vector | None:
 def _regex_replace(context: Context, column: Vector, pattern: Any, new: Any) -> Vector | None:
     if type(new) is not str or "$" in new or "\\" in new:
         return None
-    prepared = _with_pattern(column, pattern, is_whole=False)
+    prepared = _texts_and_re2_pattern(column, pattern, is_whole=False)
     if prepared is None or not _fits(prepared[0], 1 + len(new.encode())):
         return None
     replace = partial(compute.replace_substring_regex, pattern=prepared[1], replacement=new)
-    return _result(_in_pieces(replace, prepared[0], context), context)
+    return _checked_vector(_in_pieces(replace, prepared[0], context), context)
 
 
 def joined_texts(context: Context, left: Vector, right: Vector) -> Vector | None:
@@ -300,7 +316,7 @@ def joined_texts(context: Context, left: Vector, right: Vector) -> Vector | None
     if sum([side.nbytes * length // len(side) for side in sides]) > arrow_texts.KERNEL_BYTES_MAX:
         return None
     operands = [side if len(side) == length else side[0] for side in sides]
-    return _result(compute.binary_join_element_wise(*operands, scalar("")), context)
+    return _checked_vector(compute.binary_join_element_wise(*operands, scalar("")), context)
 
 
 def compared_texts(operator: str, left: Vector, right: Vector) -> Vector | None:
@@ -357,27 +373,27 @@ def extreme_text(column: Vector, is_greatest: bool) -> Vector | None:
     return Vector.constant(compute.min_max(texts)[int(is_greatest)].as_py(), 1)
 
 
-_OF_TEXTS: dict[str, Kernel] = {
-    "lower": _of_texts(partial(arrow_texts.in_case, case=str.lower)),
-    "upper": _of_texts(partial(arrow_texts.in_case, case=str.upper)),
+_STRING_KERNELS: dict[str, Kernel] = {
+    "lower": _string_kernel(partial(arrow_texts.in_case, case=str.lower)),
+    "upper": _string_kernel(partial(arrow_texts.in_case, case=str.upper)),
     "length": _length,
-    "trim": _of_texts(partial(_trimmed, compute.utf8_trim)),
-    "btrim": _of_texts(partial(_trimmed, compute.utf8_trim), str),
-    "ltrim": _of_texts(partial(_trimmed, compute.utf8_ltrim), str),
-    "rtrim": _of_texts(partial(_trimmed, compute.utf8_rtrim), str),
-    "substring": _of_texts(_substring, int, int),
-    "left": _of_texts(lambda texts, length: _sliced(texts, 0, length), int),
-    "right": _of_texts(_right, int),
-    "reverse": _of_texts(_reverse),
-    "replace": _of_texts(_replace, str, str),
-    "left_pad": _of_texts(partial(_padded, compute.utf8_lpad), int, str),
-    "right_pad": _of_texts(partial(_padded, compute.utf8_rpad), int, str),
-    "index_of": _of_texts(_index_of, str),
-    "starts_with": _of_texts(compute.starts_with, str),
-    "ends_with": _of_texts(compute.ends_with, str),
-    "contains": _of_texts(compute.match_substring, str),
-    "to_integer": _of_texts(partial(_parsed, pa.int64())),
-    "to_float": _of_texts(partial(_parsed, pa.float64())),
+    "trim": _string_kernel(partial(_trimmed, compute.utf8_trim)),
+    "btrim": _string_kernel(partial(_trimmed, compute.utf8_trim), str),
+    "ltrim": _string_kernel(partial(_trimmed, compute.utf8_ltrim), str),
+    "rtrim": _string_kernel(partial(_trimmed, compute.utf8_rtrim), str),
+    "substring": _string_kernel(_substring, int, int),
+    "left": _string_kernel(lambda texts, length: _sliced(texts, 0, length), int),
+    "right": _string_kernel(_right, int),
+    "reverse": _string_kernel(_reverse),
+    "replace": _string_kernel(_replace, str, str),
+    "left_pad": _string_kernel(partial(_padded, compute.utf8_lpad), int, str),
+    "right_pad": _string_kernel(partial(_padded, compute.utf8_rpad), int, str),
+    "index_of": _string_kernel(_index_of, str),
+    "starts_with": _string_kernel(compute.starts_with, str),
+    "ends_with": _string_kernel(compute.ends_with, str),
+    "contains": _string_kernel(compute.match_substring, str),
+    "to_integer": _string_kernel(partial(_parse_numbers, pa.int64())),
+    "to_float": _string_kernel(partial(_parse_numbers, pa.float64())),
     "parse_date": partial(temporal_kernels.parsed, TemporalType.DATE),
     "parse_datetime": partial(temporal_kernels.parsed, TemporalType.ZONED_DATETIME),
     "parse_localdatetime": partial(temporal_kernels.parsed, TemporalType.LOCAL_DATETIME),
@@ -388,13 +404,13 @@ OF_COLUMNS: dict[str, Kernel] = {
     **substring_kernels.CUTS,
 }
 KERNELS: dict[str, Kernel] = {
-    **_OF_TEXTS,
+    **_STRING_KERNELS,
     "to_string": _to_string,
     "split": _split,
     "matches": _matches,
     "regex_replace": _regex_replace,
     **{name: partial(_digests, name) for name in ("md5", "sha1", "sha256", "sha384", "sha512")},
-    **{name: _of_floats(name) for name in ("ln", "log10", "exp", "sin", "cos", "tan")},
+    **{name: _float_kernel(name) for name in ("ln", "log10", "exp", "sin", "cos", "tan")},
     "format_temporal": temporal_kernels.formatted,
     "join": list_kernels.joined,
     "sum": list_kernels.sums,

@@ -2,6 +2,9 @@
 
 ``distance_kernels.py`` and ``substring_kernels.py`` compute on these arrays when all arguments of a
 function are columns.
+
+For example, the column ``["ab", "c"]`` has the ``units`` ``[97, 98, 99, 0, ...]``, the ``starts``
+``[0, 2]`` and the ``lengths`` ``[2, 1]``. The entry point is ``letters_of``.
 """
 
 from functools import partial

@@ -1,6 +1,11 @@
 """Vectorized forms of the functions that take or make lists (``values/nested/``).
 
 Each returns None for invalid arguments or too many elements. The caller then works row by row.
+
+A function's declaration names such a form by ``vector=``. It computes all rows of a chunk at once,
+on a ``ListVector``: the column ``[1, 2], [], [3]`` has the ``sizes`` ``2, 0, 1`` and the flat
+``elements`` ``1, 2, 3``. An argument of length 1 is a constant. ``spans(starts, sizes)``
+concatenates ranges of integers, and ``counted_lists`` charges a result's memory to the statement.
 """
 
 import itertools
@@ -46,11 +51,13 @@ def path_field(place: int) -> VectorImplementation:
 
 
 def tails(context: Context, column: Vector) -> Vector | None:
+    """The vectorized ``tail``."""
     lists = typed_lists(column)
     return None if lists is None else counted_lists(sliced(lists, 1, lists.sizes), context)
 
 
 def reversed_lists(context: Context, column: Vector) -> Vector | None:
+    """The vectorized ``reverse`` of lists."""
     lists = typed_lists(column)
     if lists is None or lists.sizes.sum() > COPIED_ELEMENTS_MAX:
         return None
@@ -77,6 +84,7 @@ def ranges(context: Context, arguments: Sequence[Vector], length: int) -> Vector
 
 
 def splits(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    """The vectorized ``split``, for a delimiter that is the same in all rows."""
     column, delimiters = arguments
     if column.kind is not Kind.STRING or len(column) < NESTED_ROWS_MIN or len(delimiters) > 1:
         return None

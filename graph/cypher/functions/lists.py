@@ -1,4 +1,9 @@
-"""List functions. ``reverse`` is in ``strings.py``, and list conversions are in ``scalar.py``."""
+"""List functions. ``reverse`` is in ``strings.py``, and list conversions are in ``scalar.py``.
+
+Each decorator declares a Cypher function, and ``definition.py`` explains its options. ``vector``
+and ``kernel`` name optional faster forms for whole columns. ``@walks`` and ``@demands`` estimate a
+call's memory before it runs.
+"""
 
 from functools import partial
 from itertools import chain
@@ -107,7 +112,7 @@ def to_set(value: Any) -> list[Any]:
     return list(first.values())
 
 
-def _place(name: str, index: Any, most: int) -> int:
+def _checked_index(name: str, index: Any, most: int) -> int:
     place = expect_int(name, index)
     if not 0 <= place <= most:
         raise argument_error(
@@ -157,7 +162,7 @@ def insert(value: Any, index: Any, new: Any) -> list[Any] | None:
     if value is None or index is None:
         return None
     items = list(expect_list("coll.insert", value))
-    items.insert(_place("coll.insert", index, len(items)), new)
+    items.insert(_checked_index("coll.insert", index, len(items)), new)
     return items
 
 
@@ -167,7 +172,7 @@ def insert(value: Any, index: Any, new: Any) -> list[Any] | None:
 )
 def remove(value: Any, index: Any) -> list[Any]:
     items = list(expect_list("coll.remove", value))
-    del items[_place("coll.remove", index, len(items) - 1)]
+    del items[_checked_index("coll.remove", index, len(items) - 1)]
     return items
 
 

@@ -2,6 +2,10 @@
 
 A *path* is the list of keys between a statement's variable and the map that it changes. Stored maps
 are never changed: each map along the path is copied.
+
+For example, if ``n.a`` is ``{b: 1, c: 2}``, ``SET n.a.b = 5`` has the path ``["a"]`` and the
+changes ``{b: 5}``. ``@owner`` returns ``n``, and ``@changed`` the properties to set on it: ``{a:
+{b: 5, c: 2}}``.
 """
 
 from collections.abc import Mapping

@@ -2,6 +2,10 @@
 
 They follow IEEE 754, so an argument outside the domain gives NaN instead of an error, as in
 ``log(-1)``.
+
+Each decorator declares a Cypher function, and ``definition.py`` explains its options. The decorated
+function handles one value. ``vector`` names a form for a whole column, which must give the same
+results to the last bit, or return None to have the column done row by row.
 """
 
 import decimal
@@ -50,7 +54,9 @@ def absolute(value: Any) -> float:
     return check_int(number) if isinstance(number, int) else number
 
 
-def _exact(function: Callable[[FloatArray], npt.NDArray[Any]], kind: Kind) -> VectorImplementation:
+def _by_numpy(
+    function: Callable[[FloatArray], npt.NDArray[Any]], kind: Kind
+) -> VectorImplementation:
     """Vectorize a function for which NumPy and the C library give identical results."""
 
     def vector(context: Context, column: Vector) -> Vector | None:
@@ -60,7 +66,7 @@ def _exact(function: Callable[[FloatArray], npt.NDArray[Any]], kind: Kind) -> Ve
     return of_column(vector, Kind.INT, Kind.FLOAT)
 
 
-def _each(function: Callable[[float], float]) -> VectorImplementation:
+def _by_c_library(function: Callable[[float], float]) -> VectorImplementation:
     """Vectorize a C library function. The result is None if the function rejects any input."""
 
     def vector(context: Context, column: Vector) -> Vector | None:
@@ -81,7 +87,7 @@ def _signs(data: FloatArray) -> npt.NDArray[Any]:
 @FAMILY.add(
     "sign(input :: INTEGER | FLOAT) :: INTEGER",
     "-1, 0 or 1: whether a number is negative, zero or positive.",
-    vector=_exact(_signs, Kind.INT),
+    vector=_by_numpy(_signs, Kind.INT),
 )
 def sign(value: Any) -> int:
     number = expect_number("sign", value)
@@ -92,7 +98,7 @@ def sign(value: Any) -> int:
     "ceil(input :: FLOAT) :: FLOAT",
     "Rounds a number up to a whole number.",
     aliases=["ceiling"],
-    vector=_exact(np.ceil, Kind.FLOAT),
+    vector=_by_numpy(np.ceil, Kind.FLOAT),
 )
 def ceil(value: Any) -> float:
     number = float(expect_number("ceil", value))
@@ -103,7 +109,7 @@ def ceil(value: Any) -> float:
 @FAMILY.add(
     "floor(input :: FLOAT) :: FLOAT",
     "Rounds a number down to a whole number.",
-    vector=_exact(np.floor, Kind.FLOAT),
+    vector=_by_numpy(np.floor, Kind.FLOAT),
 )
 def floor(value: Any) -> float:
     number = float(expect_number("floor", value))
@@ -123,22 +129,23 @@ PRECISION_MAX = 400  # a double has no digits beyond this many decimal places
 _DIGITS_KEPT = 15  # the decimal digits that survive a round trip through a float
 
 
-def _rounded(numbers: Any) -> Any:
+def _rounded_half_up(numbers: Any) -> Any:
     lower = np.floor(numbers)
     return lower + (numbers - lower >= 0.5)
 
 
 def _round_vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
     if len(arguments) == 1:
-        return _exact(_rounded, Kind.FLOAT)(context, arguments, length)
+        return _by_numpy(_rounded_half_up, Kind.FLOAT)(context, arguments, length)
     column = arguments[0]
     digits = boxed(arguments[1])[0] if len(arguments[1]) == 1 else None
     if len(arguments) > 2 or type(digits) is not int or not 0 < digits < _DIGITS_KEPT:
         return None
+    # Larger numbers have too few decimal places left in a float to be rounded in this way.
     bound = 10.0 ** (_DIGITS_KEPT - 1 - digits)
     if column.kind is not Kind.FLOAT or not (np.abs(column.data) < bound).all():
         return None
-    return _exact(partial(_rounded_to, 10.0**digits), Kind.FLOAT)(context, [column], length)
+    return _by_numpy(partial(_rounded_to, 10.0**digits), Kind.FLOAT)(context, [column], length)
 
 
 def _rounded_to(scale: float, numbers: FloatArray) -> Any:
@@ -192,7 +199,7 @@ def round_number(value: Any, precision: Any = 0, mode: Any = None) -> float:
 @FAMILY.add(
     "isNaN(input :: INTEGER | FLOAT) :: BOOLEAN",
     "Whether a number is NaN.",
-    vector=_exact(np.isnan, Kind.BOOL),
+    vector=_by_numpy(np.isnan, Kind.BOOL),
 )
 def is_nan(value: Any) -> bool:
     number = expect_number("isNaN", value)
@@ -217,7 +224,7 @@ def euler() -> float:
     "sqrt(input :: FLOAT) :: FLOAT",
     "The square root.",
     category="Logarithmic",
-    vector=_exact(np.sqrt, Kind.FLOAT),
+    vector=_by_numpy(np.sqrt, Kind.FLOAT),
 )
 def sqrt(value: Any) -> float:
     number = expect_number("sqrt", value)
@@ -239,14 +246,14 @@ FAMILY.add(
     "The natural logarithm.",
     category="Logarithmic",
     aliases=["ln"],
-    vector=_each(math.log),
+    vector=_by_c_library(math.log),
     kernel="ln",
 )(_logarithm("log", math.log))
 FAMILY.add(
     "log10(input :: FLOAT) :: FLOAT",
     "The logarithm to the base of 10.",
     category="Logarithmic",
-    vector=_each(math.log10),
+    vector=_by_c_library(math.log10),
     kernel="log10",
 )(_logarithm("log10", math.log10))
 
@@ -255,14 +262,15 @@ FAMILY.add(
     "exp(input :: FLOAT) :: FLOAT",
     "e to the power of a number.",
     category="Logarithmic",
-    vector=_each(math.exp),
+    vector=_by_c_library(math.exp),
     kernel="exp",
 )
 def exp(value: Any) -> float:
-    return _guarded("exp", math.exp, value)
+    return _without_errors("exp", math.exp, value)
 
 
-def _guarded(name: str, function: Callable[[float], float], value: Any) -> float:
+def _without_errors(name: str, function: Callable[[float], float], value: Any) -> float:
+    """Call a function of ``math``, and return NaN or an infinity where it would raise an error."""
     number = float(expect_number(name, value))
     try:
         return function(number)
@@ -303,9 +311,9 @@ def _add_trigonometric(name: str, function: Callable[[float], float], text: str)
         f"{name}(input :: FLOAT) :: FLOAT",
         text,
         category="Trigonometric",
-        vector=_each(function),
+        vector=_by_c_library(function),
         kernel=name if name in ("sin", "cos", "tan") else "",
-    )(lambda value: _guarded(name, function, value))
+    )(lambda value: _without_errors(name, function, value))
 
 
 _add_trigonometric("sin", math.sin, "The sine of an angle in radians.")

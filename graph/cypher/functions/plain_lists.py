@@ -2,6 +2,9 @@
 
 That holds for integers, floats or strings of one type, without null and NaN. For equality it also
 holds for the ids of entities. Such elements need no sort keys, type checks or reference objects.
+
+For example, ``SORTED`` is the vectorized form of ``coll.sort``. It cuts the flat array of a
+column's elements into one Python list for each row, and calls Python's ``sorted`` on each.
 """
 
 from collections.abc import Callable, Sequence
@@ -63,7 +66,7 @@ class PlainLists(Struct, frozen=True):
             kind = longest.kind
             if kind not in self.kinds or not all(_is_plain(each, kind) for each in elements):
                 return None
-            results = [*map(self.operation, *map(_listed, batch, elements))]
+            results = [*map(self.operation, *map(_as_python_lists, batch, elements))]
             if self.selects:
                 counts += map(len, results)
                 selected = np.fromiter(chain.from_iterable(results), longest.data.dtype)
@@ -96,7 +99,7 @@ def _is_plain(elements: Vector, kind: Kind) -> bool:
     return kind is not Kind.FLOAT or not np.isnan(elements.data).any()
 
 
-def _listed(lists: ListVector, elements: Vector) -> list[list[Any]]:
+def _as_python_lists(lists: ListVector, elements: Vector) -> list[list[Any]]:
     """Cut the flat ``elements`` into one Python list per row."""
     values = elements.data.tolist()
     return [values[start:stop] for start, stop in pairwise([0, *lists.sizes.cumsum().tolist()])]

@@ -2,6 +2,9 @@
 
 The *libraries* are the functions of APOC, GDS and Memgraph. Their names have a dot, and they are
 imported when the first of them is asked for.
+
+The analysis and the evaluator look functions up here, by ``find_function``, ``signature_of`` and
+``arities``. Each module in ``_MODULES`` declares its functions in a ``FAMILY`` (``definition.py``).
 """
 
 from collections.abc import Mapping
@@ -33,19 +36,19 @@ from rayft.graph.cypher.syntax.trees import AGGREGATES
 _UNKNOWN = Signature()
 
 # Special forms, which do not evaluate all their arguments.
-_FORMS = Family("Scalar")
-_FORMS.declare(
+_SPECIAL_FORMS = Family("Scalar")
+_SPECIAL_FORMS.declare(
     "coalesce(input :: ANY) :: ANY",
     "The first of any number of values that is not null.",
     rules=TypeRules(result="common", total=("any",)),
     extra_args=None,
 )
-_FORMS.declare(
+_SPECIAL_FORMS.declare(
     "exists(input :: ANY) :: BOOLEAN",
     "Whether a pattern is in the graph, or a property is not null.",
     category="Predicate",
 )
-FORMS = frozenset(_FORMS.declarations)
+FORMS = frozenset(_SPECIAL_FORMS.declarations)
 
 
 _MODULES = (
@@ -122,7 +125,12 @@ def _functions(libraries: bool = True) -> dict[str, Function]:
 @cache
 def declarations() -> Mapping[str, Declaration]:
     """The declarations of all that can be called, except the libraries, by lower-case name."""
-    families = (*(module.FAMILY for module in _MODULES), *_HIDDEN, aggregates.FAMILY, _FORMS)
+    families = (
+        *(module.FAMILY for module in _MODULES),
+        *_HIDDEN,
+        aggregates.FAMILY,
+        _SPECIAL_FORMS,
+    )
     return {name: each for family in families for name, each in family.declarations.items()}
 
 
@@ -159,7 +167,7 @@ def known_names(libraries: bool = True) -> frozenset[str]:
 @cache
 def arities(libraries: bool = True) -> Mapping[str, tuple[int, int | None]]:
     """Map each function name to its (minimum, maximum) argument count. None means no limit."""
-    without_function = aggregates.FAMILY.declarations | _FORMS.declarations
+    without_function = aggregates.FAMILY.declarations | _SPECIAL_FORMS.declarations
     counts = {name: each.arity() for name, each in without_function.items()}
     if libraries:
         counts.update(load_libraries().aggregate_arities)
@@ -171,6 +179,6 @@ def arities(libraries: bool = True) -> Mapping[str, tuple[int, int | None]]:
 @cache
 def descriptions() -> tuple[Description, ...]:
     """The descriptions for SHOW FUNCTIONS, sorted by name."""
-    families = (aggregates.FAMILY, _FORMS, _PARSED, *_families(libraries=True))
+    families = (aggregates.FAMILY, _SPECIAL_FORMS, _PARSED, *_families(libraries=True))
     listed = [each for family in families for each in family.descriptions]
     return tuple(sorted(listed, key=lambda each: (each.name.lower(), each.signature)))

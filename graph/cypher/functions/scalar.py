@@ -2,6 +2,10 @@
 
 ``coalesce`` and ``exists`` are special forms (``expressions.py``), because they do not evaluate all
 their arguments.
+
+Each decorator declares a Cypher function, and ``definition.py`` explains its options. The decorated
+function handles one value. ``vector`` and ``kernel`` name optional faster forms for whole columns,
+which return None to have a column done row by row.
 """
 
 import math
@@ -53,10 +57,12 @@ FAMILY = Family("Scalar")
 _DIGITS = r"\d+(?:_\d+)*"
 _DECIMAL = re.compile(rf"([+-]?(?:{_DIGITS}(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d{{1,9}})?)")
 # Matches a number with a fraction or an exponent and a type suffix, such as ``1.5f`` or ``1e3d``.
-_WITH_TYPE = re.compile(r"([+-]?(?:\d*\.\d+(?:[eE][+-]?\d{1,9})?|\d+[eE][+-]?\d{1,9}))[dDfF]")
+_FLOAT_WITH_SUFFIX = re.compile(
+    r"([+-]?(?:\d*\.\d+(?:[eE][+-]?\d{1,9})?|\d+[eE][+-]?\d{1,9}))[dDfF]"
+)
 # Java's syntax of a double, which allows surrounding blanks and a type suffix.
-_NUMBER = re.compile(rf"\s*{_DECIMAL.pattern}[dDfF]?\s*", re.ASCII)
-_LITERAL = re.compile(
+_JAVA_DOUBLE = re.compile(rf"\s*{_DECIMAL.pattern}[dDfF]?\s*", re.ASCII)
+_INTEGER_LITERAL = re.compile(
     r"-?(0x[\da-fA-F]+(_[\da-fA-F]+)*|0o[0-7]+(_[0-7]+)*|[1-9]\d*(_\d+)+)", re.ASCII
 )
 # Longer strings are not parsed as 64-bit integers, because Python's int() takes time quadratic in
@@ -105,6 +111,7 @@ def _float_to_integer(value: float) -> int:
 
 
 def _string_to_integer(text: str) -> int | None:
+    """Parse a text for ``toInteger``, and drop any fraction. Return None if it is no number."""
     if len(text) > _INTEGER_CHARS_MAX:
         return None
     if re.fullmatch(r"[+-]?\d+", text):
@@ -112,10 +119,10 @@ def _string_to_integer(text: str) -> int | None:
         if INT_MIN <= whole <= INT_MAX:
             return whole
         raise _too_large(text)
-    if _LITERAL.fullmatch(text):
+    if _INTEGER_LITERAL.fullmatch(text):
         return _literal_to_integer(text)
     decimal = _DECIMAL.fullmatch(text)
-    typed = _WITH_TYPE.fullmatch(text)
+    typed = _FLOAT_WITH_SUFFIX.fullmatch(text)
     if typed is not None:
         return _float_to_integer(float(typed[1]))
     if decimal is None:
@@ -154,10 +161,10 @@ def to_float(value: Any) -> float | None:
 
 
 def _string_to_float(text: str) -> float | None:
-    number = _NUMBER.fullmatch(text)
+    number = _JAVA_DOUBLE.fullmatch(text)
     if number is not None:
         return float(number[1])
-    if len(text) <= _INTEGER_CHARS_MAX and _LITERAL.fullmatch(text):
+    if len(text) <= _INTEGER_CHARS_MAX and _INTEGER_LITERAL.fullmatch(text):
         literal = _literal_to_integer(text)
         return None if literal is None else float(literal)
     special = {"NaN": math.nan, "Infinity": math.inf, "-Infinity": -math.inf}
@@ -201,6 +208,8 @@ def to_string(value: Any) -> str:
 
 
 def or_null(convert: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    """Wrap a conversion so that it gives null instead of an error."""
+
     def converted(value: Any) -> Any:
         try:
             return convert(value)
@@ -211,6 +220,7 @@ def or_null(convert: Callable[[Any], Any]) -> Callable[[Any], Any]:
 
 
 def list_of(name: str, convert: Callable[[Any], Any]) -> Callable[[Any], list[Any]]:
+    """Build the function ``name``, which converts each element of a list, or gives null for it."""
     tolerant = or_null(convert)
 
     def converted(value: Any) -> list[Any]:
@@ -360,9 +370,9 @@ def counter(context: Context, name: Any, initial: Any, increment: Any = 1) -> in
     first = expect_int("counter", initial)
 
     def following(context: Context) -> int:
-        found: int = context.cache.get(key, first)
-        context.cache[key] = check_int(found + step)
-        return found
+        current: int = context.cache.get(key, first)
+        context.cache[key] = check_int(current + step)
+        return current
 
     return int(context.call_once((key, step), following))
 

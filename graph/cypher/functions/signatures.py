@@ -2,6 +2,11 @@
 
 The analysis type-checks calls against a ``Signature``. The planner derives from it the type of a
 call, and whether the call can fail.
+
+A *kind* is a static type in the engine's spelling, such as ``"list of integer"``, and its *family*
+leaves out the element type: ``"list"``. A call is *total* if it cannot fail.
+``Declaration.signature`` does the derivation: ``labels(input :: NODE) :: LIST<STRING>`` takes the
+family ``"node"``, and gives the kind ``"list of string"``.
 """
 
 import re

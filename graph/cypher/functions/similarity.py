@@ -31,11 +31,12 @@ def _numbers(name: str, value: Any) -> Sequence[Any]:
     return items
 
 
-def _bag(name: str, value: Any) -> Counter[float]:
+def _value_counts(name: str, value: Any) -> Counter[float]:
     return Counter([item for item in _numbers(name, value) if item is not None])
 
 
-def _vectors(name: str, *values: Any) -> list[list[float]]:
+def _float_pair(name: str, *values: Any) -> list[list[float]]:
+    """Convert two arguments to lists of floats, with 0 for null, and check their lengths."""
     first, second = ([float(item or 0) for item in _numbers(name, value)] for value in values)
     if len(first) != len(second) or not first:
         raise argument_error(
@@ -64,11 +65,11 @@ def _distances(a: FloatArray, b: FloatArray) -> FloatArray:
     return found
 
 
-def _nearness(a: FloatArray, b: FloatArray) -> FloatArray:
+def _euclidean_similarities(a: FloatArray, b: FloatArray) -> FloatArray:
     return 1 / (1 + _distances(a, b))
 
 
-def _one(measure: Callable[..., FloatArray], vectors: list[list[float]]) -> float:
+def _measure_pair(measure: Callable[..., FloatArray], vectors: list[list[float]]) -> float:
     with np.errstate(all="ignore"):
         return float(measure(*map(np.array, vectors)))
 
@@ -82,8 +83,8 @@ def jaccard(a: Any, b: Any) -> float:
     """Intersection over union. A repeated value counts each time; two empty lists give 1."""
     if a is None or b is None:
         return 0.0
-    first = _bag("jaccard", a)
-    second = _bag("jaccard", b)
+    first = _value_counts("jaccard", a)
+    second = _value_counts("jaccard", b)
     shared = sum([min(first[item], second[item]) for item in first.keys() & second.keys()])
     union = first.total() + second.total() - shared
     return shared / union if union else 1.0
@@ -98,8 +99,8 @@ def overlap(a: Any, b: Any) -> float:
     """Divide the number of distinct shared values by the shorter list's length; 0 if empty."""
     if a is None or b is None:
         return 0.0
-    first = _bag("overlap", a)
-    second = _bag("overlap", b)
+    first = _value_counts("overlap", a)
+    second = _value_counts("overlap", b)
     return len(first.keys() & second.keys()) / max(min(first.total(), second.total()), 1)
 
 
@@ -110,7 +111,7 @@ def overlap(a: Any, b: Any) -> float:
 )
 def cosine(a: Any, b: Any) -> float:
     """The cosine of the angle; NaN if a list is all zeros."""
-    return _one(_cosines, _vectors("cosine", a, b))
+    return _measure_pair(_cosines, _float_pair("cosine", a, b))
 
 
 @FAMILY.add(
@@ -118,12 +119,12 @@ def cosine(a: Any, b: Any) -> float:
 )
 def pearson(a: Any, b: Any) -> float:
     """The correlation coefficient; 0 if a list is constant."""
-    vectors = _vectors("pearson", a, b)
+    vectors = _float_pair("pearson", a, b)
     if any(len(set(vector)) == 1 for vector in vectors):
         return 0.0
     means = [sum(vector) / len(vector) for vector in vectors]
     centred = [[item - mean for item in each] for each, mean in zip(vectors, means, strict=True)]
-    return _one(_cosines, centred)
+    return _measure_pair(_cosines, centred)
 
 
 @FAMILY.add(
@@ -133,14 +134,14 @@ def pearson(a: Any, b: Any) -> float:
 )
 def euclidean_distance(a: Any, b: Any) -> float:
     """The root of the sum of the squared differences."""
-    return _one(_distances, _vectors("euclideanDistance", a, b))
+    return _measure_pair(_distances, _float_pair("euclideanDistance", a, b))
 
 
 @FAMILY.add(
     f"gds.similarity.euclidean{_LISTS}",
     "One divided by one plus the Euclidean distance between two vectors.",
-    vector=by_matrices(_nearness),
+    vector=by_matrices(_euclidean_similarities),
 )
 def euclidean(a: Any, b: Any) -> float:
     """1 / (1 + distance). ``vector.similarity.euclidean`` squares the distance; this does not."""
-    return _one(_nearness, _vectors("euclidean", a, b))
+    return _measure_pair(_euclidean_similarities, _float_pair("euclidean", a, b))

@@ -22,6 +22,7 @@ FAMILY = Family("Spatial")
 
 _TINY = 1e-290  # a smaller sum of squares may have lost precision by underflow
 EARTH_RADIUS_M = 6_378_140.0
+# For each coordinate system: its SRID, whether it is geographic, and its dimensions.
 _SYSTEMS = {
     "cartesian": (7203, False, 2),
     "cartesian-3d": (9157, False, 3),
@@ -79,6 +80,7 @@ def point(value: Any) -> driver.Point | None:
 
 
 def _system(value: dict[str, Any]) -> tuple[int, bool, int] | None:
+    """Return the entry of ``_SYSTEMS`` that a map names by ``crs`` or ``srid``, if it names one."""
     if "crs" in value:
         found = _SYSTEMS.get(str(value["crs"]).lower())
         if found is None:
@@ -127,6 +129,7 @@ def distance(a: Any, b: Any) -> float | None:
 
 
 def _length(*sides: float) -> float:
+    """The Euclidean length of a vector with these components."""
     square = 0.0
     for side in sides:
         square += side * side

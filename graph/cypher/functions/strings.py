@@ -38,7 +38,7 @@ else:
 FAMILY = Family("String")
 
 
-def _each(convert: Callable[[str], Any]) -> VectorImplementation:
+def _for_each_string(convert: Callable[[str], Any]) -> VectorImplementation:
     """Vectorize a function of one string over a STRING vector."""
 
     def vector(context: Context, column: Vector) -> Vector:
@@ -52,7 +52,7 @@ def _each(convert: Callable[[str], Any]) -> VectorImplementation:
     "toLower(input :: STRING) :: STRING",
     "The string in lower case.",
     aliases=["lower"],
-    vector=_each(str.lower),
+    vector=_for_each_string(str.lower),
     kernel="lower",
 )
 def to_lower(value: Any) -> str:
@@ -63,7 +63,7 @@ def to_lower(value: Any) -> str:
     "toUpper(input :: STRING) :: STRING",
     "The string in upper case.",
     aliases=["upper"],
-    vector=_each(str.upper),
+    vector=_for_each_string(str.upper),
     kernel="upper",
 )
 def to_upper(value: Any) -> str:
@@ -87,7 +87,7 @@ BLANKS = (
     "Removes whitespace from both ends. trim(LEADING c FROM s), with TRAILING or BOTH, cuts a "
     "given character instead.",
     extra_args=2,
-    vector=_each(lambda text: text.strip(BLANKS)),
+    vector=_for_each_string(lambda text: text.strip(BLANKS)),
     kernel="trim",
 )
 def trim(value: Any, character: Any = None, side: Any = "BOTH") -> str:
@@ -254,7 +254,7 @@ def _sliced(part: Callable[..., slice]) -> VectorImplementation:
         numbers = [boxed(each)[0] if len(each) == 1 else None for each in others]
         if not all(type(number) is int and number >= 0 for number in numbers):
             return None
-        return _each(itemgetter(part(*numbers)))(context, [texts], length)
+        return _for_each_string(itemgetter(part(*numbers)))(context, [texts], length)
 
     return vector
 
@@ -319,7 +319,7 @@ FAMILY.add(
     "The number of Unicode characters in a string.",
     category="Scalar",
     aliases=["character_length"],
-    vector=_each(len),
+    vector=_for_each_string(len),
     kernel="length",
 )
 def char_length(value: Any) -> int:

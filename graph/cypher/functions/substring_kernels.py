@@ -53,7 +53,7 @@ def _signatures(column: Vector) -> Vector | None:
     return Vector(Kind.INT, signatures)
 
 
-def _searched(method: Any, missed: Any, context: Context, node: object, *columns: Vector) -> Any:
+def _search_rows(method: Any, missed: Any, context: Context, node: object, *columns: Vector) -> Any:
     """Call a string search such as ``str.find`` for each row, without a loop in Python.
 
     ``columns`` are the arguments of ``method``: the string, the substring, and for ``replace`` the
@@ -80,7 +80,7 @@ def _searched(method: Any, missed: Any, context: Context, node: object, *columns
     return Vector({"b": Kind.BOOL, "i": Kind.INT, "O": Kind.STRING}[output.dtype.kind], output)
 
 
-def _cut(bounds: Any, context: Context, node: object, column: Vector, *counts: Vector) -> Any:
+def _cut_rows(bounds: Any, context: Context, node: object, column: Vector, *counts: Vector) -> Any:
     """Cut a substring out of each string, for ``left``, ``right`` and ``substring``.
 
     ``counts`` are the integer arguments of the function. ``bounds`` takes the lengths of the
@@ -101,14 +101,14 @@ def _cut(bounds: Any, context: Context, node: object, column: Vector, *counts: V
 
 
 SEARCHES: dict[str, Callable[..., Vector | None]] = {
-    "starts_with": partial(_searched, str.startswith, False),
-    "ends_with": partial(_searched, str.endswith, False),
-    "contains": partial(_searched, contains, False),
-    "index_of": partial(_searched, str.find, -1),
-    "replace": partial(_searched, str.replace, None),
+    "starts_with": partial(_search_rows, str.startswith, False),
+    "ends_with": partial(_search_rows, str.endswith, False),
+    "contains": partial(_search_rows, contains, False),
+    "index_of": partial(_search_rows, str.find, -1),
+    "replace": partial(_search_rows, str.replace, None),
 }
 CUTS: dict[str, Callable[..., Vector | None]] = {
-    "left": partial(_cut, lambda _, count: (0, count)),
-    "right": partial(_cut, lambda ends, count: (ends - count, ends)),
-    "substring": partial(_cut, lambda _, start, count=TEXT_BYTES_MAX: (start, start + count)),
+    "left": partial(_cut_rows, lambda _, count: (0, count)),
+    "right": partial(_cut_rows, lambda ends, count: (ends - count, ends)),
+    "substring": partial(_cut_rows, lambda _, start, count=TEXT_BYTES_MAX: (start, start + count)),
 }

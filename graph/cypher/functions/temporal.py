@@ -6,6 +6,12 @@ returns the current time. Durations are in ``temporal_durations``.
 ``date()`` and ``.statement()`` return the statement's start time, ``.transaction()`` returns the
 transaction's, and ``.realtime()`` the time of the call. All come from the context, since the engine
 has no clock of its own. The default time zone is UTC.
+
+Each of the five types has a builder, such as ``_build_date``, which the table ``_TYPES`` lists. The
+loop below that table declares the constructor and the three clock functions of each type. The
+values are the classes of the Neo4j driver. A *clock* is a time of day, and its *ticks* are the
+nanoseconds since midnight. A *base* is a temporal value inside a map, which supplies the fields
+that the map lacks: ``date({date: d, day: 1})`` is the first day of the month of ``d``.
 """
 
 import datetime as native
@@ -67,7 +73,7 @@ else:
 FAMILY = Family("Temporal")
 temporal_durations.register(FAMILY)
 temporal_patterns.register(FAMILY)
-_RESULTS = {
+_RESULT_TYPES = {
     "date": "DATE",
     "datetime": "ZONED DATETIME",
     "localdatetime": "LOCAL DATETIME",
@@ -132,6 +138,7 @@ def _now(context: Context, zone: native.tzinfo) -> driver.DateTime:
 
 
 def _check_fields(name: str, fields: Fields, *allowed: frozenset[str]) -> None:
+    """Raise an error if a map has a key that is in none of the sets ``allowed``."""
     for key in fields:
         if any(key in names for names in allowed):
             continue
@@ -151,7 +158,7 @@ def _zone_in(fields: Fields) -> native.tzinfo | None:
 # ----------------------------------------------------------------------------- constructors
 
 
-def _date(context: Context, value: Any) -> driver.Date:
+def _build_date(context: Context, value: Any) -> driver.Date:
     if isinstance(value, str):
         return temporal_parse.parse_date(value)
     if isinstance(value, dict):
@@ -161,7 +168,7 @@ def _date(context: Context, value: Any) -> driver.Date:
     return _date_of(value, "date")
 
 
-def _local_time(context: Context, value: Any) -> driver.Time:
+def _build_local_time(context: Context, value: Any) -> driver.Time:
     if isinstance(value, str):
         return temporal_parse.parse_local_time(value)
     if isinstance(value, dict):
@@ -177,21 +184,22 @@ def _clock_base(fields: Fields, name: str) -> driver.Time | None:
     return None if base is None else _clock_of(base, name)
 
 
-def _time(context: Context, value: Any) -> driver.Time:
+def _build_time(context: Context, value: Any) -> driver.Time:
     if isinstance(value, str):
         return temporal_parse.parse_time(value, UTC)
     if isinstance(value, dict):
         _check_fields("time", value, CLOCK_FIELDS, _ZONE_FIELD, frozenset({"time"}))
         base = _clock_base(value, "time")
-        old = None if value.get("time") is None else _offset_zone(value["time"])
-        new = _zone_in(value)
-        if new is not None:
-            seconds = offset_seconds(_now(context, new))
+        zone = None if value.get("time") is None else _offset_zone(value["time"])
+        requested_zone = _zone_in(value)
+        if requested_zone is not None:
+            # A time of day has no date, so a named zone counts with its offset of today.
+            seconds = offset_seconds(_now(context, requested_zone))
             assert seconds is not None
-            if base is not None and old is not None:
-                base = _shifted(base, old, seconds)
-            old = fixed_zone(seconds)
-        return time_from_fields(value, base, old or UTC)
+            if base is not None and zone is not None:
+                base = _shifted(base, zone, seconds)
+            zone = fixed_zone(seconds)
+        return time_from_fields(value, base, zone or UTC)
     return time_of_ticks(_clock_of(value, "time").ticks, _offset_zone(value) or UTC)
 
 
@@ -203,7 +211,7 @@ def _shifted(clock: driver.Time, zone: native.tzinfo, seconds: int) -> driver.Ti
     return time_of_ticks((clock.ticks + difference * NANOS_PER_SECOND) % NANOS_PER_DAY, None)
 
 
-def _local_date_time(context: Context, value: Any) -> driver.DateTime:
+def _build_local_date_time(context: Context, value: Any) -> driver.DateTime:
     if isinstance(value, str):
         return temporal_parse.parse_local_date_time(value)
     if isinstance(value, dict):
@@ -236,9 +244,10 @@ def _bases(
     return date, _clock_of(time_base, name), time_base.tzinfo
 
 
-def _date_time(context: Context, value: Any) -> driver.DateTime:
+def _build_date_time(context: Context, value: Any) -> driver.DateTime:
     if isinstance(value, str):
         return temporal_parse.parse_date_time(value, UTC)
+    # A pinned zone holds an offset that the zone's rules no longer give. It must be kept.
     if isinstance(value, driver.DateTime) and isinstance(value.tzinfo, PinnedZone):
         return value
     if not isinstance(value, dict):
@@ -252,16 +261,16 @@ def _date_time(context: Context, value: Any) -> driver.DateTime:
     bases = frozenset({"date", "time", "datetime"})
     _check_fields("datetime", value, DATE_FIELDS, CLOCK_FIELDS, _ZONE_FIELD, bases)
     value = {name: by_installed_rules(field) for name, field in value.items()}
-    date, clock, old = _bases(value, "datetime")
-    new = _zone_in(value)
-    if clock is not None and old is not None and new is not None:
+    date, clock, base_zone = _bases(value, "datetime")
+    requested_zone = _zone_in(value)
+    if clock is not None and base_zone is not None and requested_zone is not None:
         # The base value has a zone. Convert it to the new zone first, then apply the time fields.
-        moment = zoned(date, _with_zone(clock, old))
-        moved = date_time_of_instant(epoch_nanos(moment), new)
+        moment = zoned(date, _with_zone(clock, base_zone))
+        moved = date_time_of_instant(epoch_nanos(moment), requested_zone)
         date = moved.date()
         clock = moved.time()
-        new = moved.tzinfo
-    return zoned(date, time_from_fields(value, clock, new or old or UTC))
+        requested_zone = moved.tzinfo
+    return zoned(date, time_from_fields(value, clock, requested_zone or base_zone or UTC))
 
 
 def _with_zone(clock: driver.Time, zone: native.tzinfo | None) -> driver.Time:
@@ -278,31 +287,35 @@ def _from_epoch_fields(context: Context, fields: Fields) -> driver.DateTime:
     nanos += nanosecond({"nanosecond": fields.get("nanosecond")}) or 0
     moment = date_time_of_instant(nanos, _zone_in(fields) or UTC)
     others = {name: field for name, field in fields.items() if name not in epoch_fields}
-    return _date_time(context, {"datetime": moment, **others}) if others else moment
+    return _build_date_time(context, {"datetime": moment, **others}) if others else moment
 
 
 def _local_now(moment: driver.DateTime) -> driver.DateTime:
     return driver.DateTime.combine(moment.date(), moment.time())
 
 
-_KINDS: dict[str, tuple[Callable[[Context, Any], Any], Callable[[driver.DateTime], Any]]] = {
-    "date": (_date, lambda moment: moment.date()),
-    "localtime": (_local_time, lambda moment: moment.time()),
-    "time": (_time, lambda moment: time_of_ticks(moment.time().ticks, _offset_zone(moment))),
-    "localdatetime": (_local_date_time, _local_now),
-    "datetime": (_date_time, lambda moment: moment),
+# For each type: its builder, and the function that takes such a value from the current datetime.
+_TYPES: dict[str, tuple[Callable[[Context, Any], Any], Callable[[driver.DateTime], Any]]] = {
+    "date": (_build_date, lambda moment: moment.date()),
+    "localtime": (_build_local_time, lambda moment: moment.time()),
+    "time": (_build_time, lambda moment: time_of_ticks(moment.time().ticks, _offset_zone(moment))),
+    "localdatetime": (_build_local_date_time, _local_now),
+    "datetime": (_build_date_time, lambda moment: moment),
 }
-_NOTHING: Any = object()
+# The default of an argument that a call leaves out, which differs from null.
+_OMITTED: Any = object()
 
 
 def _constructor(
     name: str, build: Callable[[Context, Any], Any], of_moment: Callable[[driver.DateTime], Any]
 ) -> Callable[..., Any]:
-    def construct(context: Context, value: Any = _NOTHING, pattern: Any = _NOTHING) -> Any:
-        if value is _NOTHING:
+    """Build the implementation of a constructor such as ``date(value, pattern)``."""
+
+    def construct(context: Context, value: Any = _OMITTED, pattern: Any = _OMITTED) -> Any:
+        if value is _OMITTED:
             return of_moment(_now(context, UTC))
-        if pattern is not _NOTHING:
-            return temporal_patterns.read(name, _RESULTS[name], value, pattern)
+        if pattern is not _OMITTED:
+            return temporal_patterns.read(name, _RESULT_TYPES[name], value, pattern)
         if isinstance(value, dict):
             value = usual_names(value)
             if value.keys() == _ZONE_FIELD:
@@ -313,6 +326,8 @@ def _constructor(
 
 
 def _clock_reader(clock: str, of_moment: Callable[[driver.DateTime], Any]) -> Callable[..., Any]:
+    """Build the implementation of a function such as ``date.statement(timezone)``."""
+
     def read(context: Context, zone: Any = None) -> Any:
         moment = context.real_now() if clock == "realtime" else context.now
         if clock == "transaction" and context.begun is not None:
@@ -330,29 +345,29 @@ _DATED = {
 }
 
 
-def _from_cells(name: str, single: Callable[..., Any]) -> VectorImplementation | None:
+def _vectorized(name: str, plain_form: Callable[..., Any]) -> VectorImplementation | None:
     """The vectorized ``date(value)``, ``date.truncate(unit, value)`` and similar functions."""
-    result, _, truncates = name.partition(".")
+    type_name, _, truncates = name.partition(".")
 
     def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
         if len(arguments) == 1 and arguments[0].kind is Kind.STRING and not truncates:
-            return parsed_cells(arguments[0].to_list(), _DATED[result], in_utc=True)
+            return parsed_cells(arguments[0].to_list(), _DATED[type_name], in_utc=True)
         if len(arguments) == 1 and isinstance(arguments[0], MapVector) and not truncates:
-            return moments_of(arguments[0], _DATED[result])
+            return moments_of(arguments[0], _DATED[type_name])
         cells = cell_operands(arguments[-1]) if len(arguments) == 1 + bool(truncates) else None
         if cells and not truncates:
-            return truncated(cells[0], _DATED[result], None, partial(single, context))
+            return truncated(cells[0], _DATED[type_name], None, partial(plain_form, context))
         if not cells or len(arguments[0]) > 1 or not isinstance(unit := arguments[0].data[0], str):
             return None
-        return truncated(cells[0], _DATED[result], unit, partial(single, context, unit))
+        return truncated(cells[0], _DATED[type_name], unit, partial(plain_form, context, unit))
 
-    return vector if result in _DATED else None
+    return vector if type_name in _DATED else None
 
 
-for _name, (_build, _of_moment) in _KINDS.items():
+for _name, (_build, _of_moment) in _TYPES.items():
     _single = _constructor(_name, _build, _of_moment)
-    _vector = _from_cells(_name, _single)
-    _result = _RESULTS[_name]
+    _vector = _vectorized(_name, _single)
+    _result = _RESULT_TYPES[_name]
     FAMILY.add(
         f"{_name}(input = {_DEFAULT}, pattern = null :: STRING) :: {_result}",
         f"A {_result} from text, a map of fields or another temporal value; without an argument, "
@@ -423,7 +438,7 @@ def _truncated_date(unit: str, date: driver.Date) -> driver.Date | None:
     return None
 
 
-def _unit(name: str, unit: Any, fields: Any) -> str:
+def _checked_unit(name: str, unit: Any, fields: Any) -> str:
     if not isinstance(unit, str):
         raise wrong_type(name, "a String naming a unit", unit)
     if not isinstance(fields, dict):
@@ -435,6 +450,7 @@ def _unit(name: str, unit: Any, fields: Any) -> str:
 
 
 def _truncated_clock(name: str, unit: str, clock: driver.Time, fields: Fields) -> driver.Time:
+    """Truncate a time of day to a unit, and then set the time fields in ``fields``."""
     size = _CLOCK_UNITS.get(unit)
     if size is None:
         raise CypherTypeError(
@@ -456,7 +472,7 @@ def _truncated(
     name: str, unit: Any, value: Any, fields: Any, allowed: frozenset[str]
 ) -> tuple[driver.Date, driver.Time]:
     """Return a value's date and local time, truncated to a unit, with the fields applied."""
-    unit = _unit(name, unit, fields)
+    unit = _checked_unit(name, unit, fields)
     _check_fields(name, fields, allowed)
     clock = value.time() if isinstance(value, driver.DateTime) else driver.Time(0, 0, 0, 0)
     date = _date_of(value, name)
@@ -473,15 +489,15 @@ def _truncation(name: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]
     """
 
     def decorate(implementation: Callable[..., Any]) -> Callable[..., Any]:
-        def truncate(context: Context, unit: Any, value: Any = _NOTHING, fields: Any = None) -> Any:
+        def truncate(context: Context, unit: Any, value: Any = _OMITTED, fields: Any = None) -> Any:
             if unit is None or value is None:
                 return None
-            value = _now(context, UTC) if value is _NOTHING else value
+            value = _now(context, UTC) if value is _OMITTED else value
             if isinstance(fields, dict):
                 fields = usual_names(fields)
             return implementation(context, unit, value, {} if fields is None else fields)
 
-        result = _RESULTS[name.removesuffix(".truncate")]
+        result = _RESULT_TYPES[name.removesuffix(".truncate")]
         FAMILY.add(
             f"{name}(unit :: STRING, input = {_DEFAULT}, fields = null :: MAP) :: {result}",
             "Truncates a value to a unit such as 'month' or 'hour', then sets the given fields.",
@@ -489,7 +505,7 @@ def _truncation(name: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]
             needs_context=True,
             reads=None,
             nulls=True,
-            vector=_from_cells(name, truncate),
+            vector=_vectorized(name, truncate),
         )(truncate)
         return implementation
 
@@ -498,7 +514,7 @@ def _truncation(name: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]
 
 @_truncation("date.truncate")
 def truncate_date(context: Context, unit: Any, value: Any, fields: Any) -> driver.Date:
-    if _unit("date.truncate", unit, fields) in _CLOCK_UNITS and unit != "day":
+    if _checked_unit("date.truncate", unit, fields) in _CLOCK_UNITS and unit != "day":
         raise CypherTypeError(
             f"Unit too small: date.truncate() cannot truncate a date to a {unit}.",
             diagnostics=gql.INVALID_TEMPORAL_FIELD,
@@ -527,7 +543,7 @@ def truncate_date_time(context: Context, unit: Any, value: Any, fields: Any) -> 
 @_truncation("localtime.truncate")
 def truncate_local_time(context: Context, unit: Any, value: Any, fields: Any) -> driver.Time:
     name = "localtime.truncate"
-    unit = _unit(name, unit, fields)
+    unit = _checked_unit(name, unit, fields)
     _check_fields(name, fields, CLOCK_FIELDS)
     return _truncated_clock(name, unit, _clock_of(value, name), fields)
 
@@ -535,7 +551,7 @@ def truncate_local_time(context: Context, unit: Any, value: Any, fields: Any) ->
 @_truncation("time.truncate")
 def truncate_time(context: Context, unit: Any, value: Any, fields: Any) -> driver.Time:
     name = "time.truncate"
-    unit = _unit(name, unit, fields)
+    unit = _checked_unit(name, unit, fields)
     _check_fields(name, fields, CLOCK_FIELDS, _ZONE_FIELD)
     clock = _truncated_clock(name, unit, _clock_of(value, name), fields)
     zone = _zone_in(fields)

@@ -5,6 +5,10 @@
 lacks is taken from the other: a time of day without a date is taken on the other's date, a local
 time in the other's zone; a date without a time of day is its midnight. Without a date on both sides
 there are no months, and only ``inDays`` counts the days that lie between two time zones.
+
+For example, from ``2024-01-31T10:00`` to ``2024-02-02T12:00``, ``between`` gives 2 days and 2
+hours, and ``inMonths`` gives 0. *Ticks* are the nanoseconds since midnight, and an *instant* is the
+nanoseconds since 1970. ``temporal.py`` calls ``register`` to declare these functions.
 """
 
 from __future__ import annotations
@@ -62,12 +66,12 @@ _SECONDS: dict[str, Fraction | int] = {
 }
 
 
-_NOTHING: Any = object()
+_OMITTED: Any = object()
 
 
-def duration(value: Any, pattern: Any = _NOTHING) -> driver.Duration:
+def duration(value: Any, pattern: Any = _OMITTED) -> driver.Duration:
     """Make a duration from a string, a map of amounts, or another duration."""
-    if pattern is not _NOTHING:
+    if pattern is not _OMITTED:
         return read_duration(value, pattern)
     if isinstance(value, str):
         return temporal_parse.parse_duration(value)
@@ -124,7 +128,9 @@ class _Moment(NamedTuple):
         return _Moment(date, self.ticks, self.zone, epoch_nanos(moved))
 
 
-def _parts(value: Any, name: str) -> tuple[driver.Date | None, int | None, native.tzinfo | None]:
+def _date_ticks_and_zone(
+    value: Any, name: str
+) -> tuple[driver.Date | None, int | None, native.tzinfo | None]:
     if isinstance(value, driver.DateTime):
         value = by_installed_rules(value)
         return value.date(), value.time().ticks, value.tzinfo
@@ -135,10 +141,10 @@ def _parts(value: Any, name: str) -> tuple[driver.Date | None, int | None, nativ
     raise wrong_type(name, "a temporal instant", value)
 
 
-def _pair(a: Any, b: Any, name: str) -> tuple[_Moment, _Moment, bool]:
+def _aligned_moments(a: Any, b: Any, name: str) -> tuple[_Moment, _Moment, bool]:
     """Return both moments in the zone of the first, and whether both had a date."""
-    a_date, a_ticks, a_zone = _parts(a, name)
-    b_date, b_ticks, b_zone = _parts(b, name)
+    a_date, a_ticks, a_zone = _date_ticks_and_zone(a, name)
+    b_date, b_ticks, b_zone = _date_ticks_and_zone(b, name)
     dated = a_date is not None and b_date is not None
     some_date = a_date or b_date or driver.Date(1970, 1, 1)
     zone = a_zone or b_zone
@@ -181,7 +187,8 @@ def _whole_days(first: _Moment, second: _Moment) -> int:
 
 
 def between(a: Any, b: Any) -> driver.Duration:
-    first, second, dated = _pair(a, b, "duration.between")
+    """Implement ``duration.between``. After each unit, the start moves forward by its amount."""
+    first, second, dated = _aligned_moments(a, b, "duration.between")
     months = days = 0
     if dated:
         months = _whole_months(first, second)
@@ -192,19 +199,19 @@ def between(a: Any, b: Any) -> driver.Duration:
 
 
 def in_months(a: Any, b: Any) -> driver.Duration:
-    first, second, dated = _pair(a, b, "duration.inMonths")
+    first, second, dated = _aligned_moments(a, b, "duration.inMonths")
     months = _whole_months(first, second) if dated else 0
     return arithmetic.exact_duration(months, 0, 0)
 
 
 def in_days(a: Any, b: Any) -> driver.Duration:
-    first, second, _ = _pair(a, b, "duration.inDays")
+    first, second, _ = _aligned_moments(a, b, "duration.inDays")
     clocks = isinstance(a, driver.Time) and isinstance(b, driver.Time)
     return arithmetic.exact_duration(0, 0 if clocks else _whole_days(first, second), 0)
 
 
 def in_seconds(a: Any, b: Any) -> driver.Duration:
-    first, second, _ = _pair(a, b, "duration.inSeconds")
+    first, second, _ = _aligned_moments(a, b, "duration.inSeconds")
     return arithmetic.exact_duration(0, 0, second.instant() - first.instant())
 
 

@@ -5,6 +5,10 @@ quarter (year, quarter, dayOfQuarter), ordinal (year, ordinalDay). Missing field
 date if there is one, else they are 1; the year cannot be missing. As in ``java.time``, the fields
 change the base one after another, the largest first, and a day that the new month lacks becomes its
 last day.
+
+``temporal.py`` calls ``date_from_fields`` and ``time_from_fields``. For example, ``date({date:
+date('2024-01-31'), month: 2})`` has the base 31 January and the field ``month``, and gives 29
+February.
 """
 
 import datetime as native
@@ -58,6 +62,7 @@ def usual_names(fields: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _field(fields: Mapping[str, Any], name: str, otherwise: int) -> int:
+    """Return an integer field after checking its range, or ``otherwise`` if it is missing."""
     value = fields.get(name)
     if value is None:
         return otherwise
@@ -82,13 +87,13 @@ def date_from_fields(fields: Mapping[str, Any], base: Any) -> driver.Date:
     """
     if _OTHER_NAMES.keys() & fields.keys():
         fields = {_OTHER_NAMES.get(name, name): value for name, value in fields.items()}
-    used = [name for name, keys in _SYSTEMS.items() if not fields.keys().isdisjoint(keys)]
-    if len(used) > 1:
+    used_systems = [name for name, keys in _SYSTEMS.items() if not fields.keys().isdisjoint(keys)]
+    if len(used_systems) > 1:
         raise CypherTypeError(
-            f"Cannot mix {' and '.join(used)} fields in one date.",
+            f"Cannot mix {' and '.join(used_systems)} fields in one date.",
             diagnostics=gql.INVALID_TEMPORAL_FIELD,
         )
-    system = used[0] if used else "calendar"
+    system = used_systems[0] if used_systems else "calendar"
 
     def default(name: str) -> int:
         return 1 if base is None else int(component(base, name))
@@ -102,6 +107,7 @@ def date_from_fields(fields: Mapping[str, Any], base: Any) -> driver.Date:
         return _week_date(year, week, _field(fields, "dayOfWeek", default("dayOfWeek")))
     if system == "ordinal":
         return _day_from(year, 1, _field(fields, "ordinalDay", 1), 13, "ordinalDay")
+    # The other systems start from the base's month and day, in the new year.
     month = default("month")
     day = min(default("day"), days_in_month(year, month))
     if system == "week":

@@ -2,6 +2,11 @@
 
 That includes basic and extended notation; calendar, week, quarter and ordinal dates; reduced
 precision; and offsets and zone names.
+
+The entry points are the functions ``parse_*``, one for each type. Each matches the whole text
+against one of the regular expressions below, and builds the value from its named groups. A group
+whose name ends with ``_`` holds the same field in another notation, such as ``20240517`` for
+``2024-05-17``.
 """
 
 import datetime as native
@@ -71,7 +76,7 @@ _DURATION_DATE_TEXT = re.compile(
 )
 
 
-def _of_text[Parse: Callable[..., Any]](parse: Parse) -> Parse:
+def _with_syntax_errors[Parse: Callable[..., Any]](parse: Parse) -> Parse:
     """Make a parser report invalid text as a syntax error, as Neo4j does.
 
     An invalid UTC offset remains an argument error.
@@ -123,6 +128,7 @@ _COMPACT_PARTS = ("hour_", "minute_", "second_", "fraction_")
 
 
 def _clock(found: re.Match[str], zone: native.tzinfo | None) -> driver.Time:
+    """Build the time of day from a match. Parts that the text lacks are 0."""
     parts = found.group(*(_COMPACT_PARTS if found["hour_"] else _CLOCK_PARTS))
     hour = int(parts[0] or 0)
     minute = int(parts[1] or 0)
@@ -137,6 +143,7 @@ def _clock(found: re.Match[str], zone: native.tzinfo | None) -> driver.Time:
 
 
 def _offset(found: re.Match[str]) -> native.tzinfo | None:
+    """Return the UTC offset in a match as a time zone, or None if it has none."""
     if found["zone"] is None:
         return None
     if found["sign"] is None:
@@ -148,7 +155,7 @@ def _offset(found: re.Match[str]) -> native.tzinfo | None:
 
 
 @lru_cache(maxsize=1024)
-@_of_text
+@_with_syntax_errors
 def parse_zone(text: str) -> native.tzinfo:
     """Parse a time zone: an offset (``+01:00``, ``Z``) or a name (``Europe/Stockholm``)."""
     found = _OFFSET_TEXT.fullmatch(text) if len(text) <= TEXT_CHARS_MAX else None
@@ -159,17 +166,17 @@ def parse_zone(text: str) -> native.tzinfo:
     return zone
 
 
-@_of_text
+@_with_syntax_errors
 def parse_date(text: str) -> driver.Date:
     return _date(text)
 
 
-@_of_text
+@_with_syntax_errors
 def parse_local_time(text: str) -> driver.Time:
     return _clock(_match(_LOCAL_TIME_TEXT, text, "LocalTime"), None)
 
 
-@_of_text
+@_with_syntax_errors
 def parse_time(text: str, default: native.tzinfo) -> driver.Time:
     found = _match(_TIME_TEXT, text, "Time")
     zone = _offset(found)
@@ -178,13 +185,13 @@ def parse_time(text: str, default: native.tzinfo) -> driver.Time:
     return _clock(found, default if zone is None else zone)
 
 
-@_of_text
+@_with_syntax_errors
 def parse_local_date_time(text: str) -> driver.DateTime:
     found = _match(_LOCAL_DATE_TIME_TEXT, text, "LocalDateTime")
     return driver.DateTime.combine(_date(found["date"]), _clock(found, None))
 
 
-@_of_text
+@_with_syntax_errors
 def parse_date_time(text: str, default: native.tzinfo) -> driver.DateTime:
     found = _match(_DATE_TIME_TEXT, text, "DateTime")
     offset = _offset(found)
@@ -222,7 +229,7 @@ def _at_offset(value: driver.DateTime, offset: native.tzinfo) -> driver.DateTime
 
 # Cached because ``Fraction`` arithmetic is slow, and the text is usually a constant.
 @lru_cache(maxsize=256)
-@_of_text
+@_with_syntax_errors
 def parse_duration(text: str) -> driver.Duration:
     """Parse a duration such as ``P1Y2M3W4DT5H6M7.8S`` or ``P2012-02-02T14:37:21.545``.
 

@@ -2,6 +2,11 @@
 
 The letters of a duration's pattern are units. Each counts what the larger units of the pattern
 leave over: 14 months give "14" with the pattern ``M``, but "1 2" with ``y M``.
+
+``write`` implements ``format(value, pattern)``. ``read`` and ``read_duration`` implement the
+constructors with a pattern, such as ``date('7.5.2024', 'd.M.yyyy')``. The patterns of dates and
+times are Java's, and ``values/temporal/patterns.py`` applies them. It parses a text into *fields*,
+such as ``{"year": 2024, "month": 5, "day": 7}``, from which this module builds the value.
 """
 
 import re
@@ -40,10 +45,10 @@ def write(value: Any, pattern: Any = None) -> str:
         raise wrong_type("format", "a temporal value", value)
     if pattern is None:
         return temporal_text(value)
-    text = _checked(pattern)
+    text = _checked_pattern(pattern)
     try:
         if isinstance(value, driver.Duration):
-            return _written(value, text)
+            return _format_duration(value, text)
         return date_pattern(text, strict=True).write(fields_of(value))
     except ValueError as error:
         raise CypherArgumentError(
@@ -52,7 +57,7 @@ def write(value: Any, pattern: Any = None) -> str:
         ) from None
 
 
-def _checked(pattern: Any) -> str:
+def _checked_pattern(pattern: Any) -> str:
     text = expect_string("format", pattern)
     if len(text) > _PATTERN_CHARS_MAX:
         raise argument_error(
@@ -68,7 +73,7 @@ def read(name: str, kind: str, value: Any, pattern: Any) -> Any:
     """Parse a temporal value by a pattern, as in ``date('7.5.2024', 'd.M.yyyy')``."""
     if not isinstance(value, str):
         raise wrong_type(name, "a String together with a pattern", value)
-    text = _checked(pattern)
+    text = _checked_pattern(pattern)
     try:
         fields = date_pattern(text, strict=True).read(value)
         return _READERS[name](fields)
@@ -182,7 +187,7 @@ def _tokens(pattern: str) -> list[tuple[str, int]]:
     return found
 
 
-def _written(value: driver.Duration, pattern: str) -> str:
+def _format_duration(value: driver.Duration, pattern: str) -> str:
     tokens = _tokens(pattern)
     used = {text for text, count in tokens if count}
     nanos = value.seconds * NANOS_PER_SECOND + value.nanoseconds
@@ -194,7 +199,7 @@ def _written(value: driver.Duration, pattern: str) -> str:
         (_DAYS, value.days),
         (_NANOS, nanos - fraction),
     ):
-        amounts |= _shares(units, used, whole, fraction if units is _NANOS else 0)
+        amounts |= _amounts_by_letter(units, used, whole, fraction if units is _NANOS else 0)
     written: list[str] = []
     for text, count in tokens:
         if not count:
@@ -208,24 +213,26 @@ def _written(value: driver.Duration, pattern: str) -> str:
     return "".join(written)
 
 
-def _shares(units: dict[str, int], used: set[str], whole: int, fraction: int) -> dict[str, int]:
+def _amounts_by_letter(
+    units: dict[str, int], used: set[str], remainder: int, fraction: int
+) -> dict[str, int]:
     """Divide a duration among the units that a pattern uses, the largest first."""
-    found: dict[str, int] = {}
+    amounts: dict[str, int] = {}
     for size in sorted({units[letter] for letter in used & units.keys()}, reverse=True):
         if size < NANOS_PER_SECOND and fraction:
-            whole = whole + fraction
+            remainder = remainder + fraction
             fraction = 0
-        count = abs(whole) // size * (1 if whole >= 0 else -1)
-        whole -= count * size
-        found |= dict.fromkeys([letter for letter in units if units[letter] == size], count)
-    return found
+        count = abs(remainder) // size * (1 if remainder >= 0 else -1)
+        remainder -= count * size
+        amounts |= dict.fromkeys([letter for letter in units if units[letter] == size], count)
+    return amounts
 
 
 def read_duration(value: Any, pattern: Any) -> driver.Duration:
     """Parse a duration with a pattern, as in ``duration('2:30', 'h:mm')``."""
     if not isinstance(value, str):
         raise wrong_type("duration", "a String together with a pattern", value)
-    text = _checked(pattern)
+    text = _checked_pattern(pattern)
     try:
         tokens = _tokens(text)
     except ValueError as error:

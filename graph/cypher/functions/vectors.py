@@ -2,6 +2,10 @@
 
 ``cosine`` is (1 + cos) / 2 and ``euclidean`` 1 / (1 + d**2), so both lie between 0 and 1 (Neo4j's
 Cypher manual, "Vector functions"). A column of equally long vectors is computed as matrices.
+
+Two things are called a vector here. ``NumberVector`` is Cypher's type VECTOR. ``Vector`` is the
+engine's column of values, and ``vector=`` names a function's form for whole columns, which returns
+None to have a column done row by row.
 """
 
 import math
@@ -91,13 +95,14 @@ def by_matrices(measure: Measure) -> VectorImplementation:
         first = np.zeros(1, np.int64)
         constants = [matrix_of(column, first) if len(column) == 1 else None for column in columns]
         present = np.ones(length, np.bool_) & ~arguments[0].null_mask() & ~arguments[1].null_mask()
-        found = np.zeros(length)
-        rest = np.flatnonzero(present)
-        size = 1
-        while len(rest):
+        results = np.zeros(length)
+        remaining_rows = np.flatnonzero(present)
+        # The first batch has one row, which shows the dimension and so the size of later batches.
+        batch_rows = 1
+        while len(remaining_rows):
             context.deadline_check()
-            rows = rest[:size]
-            rest = rest[size:]
+            rows = remaining_rows[:batch_rows]
+            remaining_rows = remaining_rows[batch_rows:]
             a, b = (
                 constant if len(column) == 1 else matrix_of(column, rows)
                 for column, constant in zip(columns, constants, strict=True)
@@ -105,10 +110,10 @@ def by_matrices(measure: Measure) -> VectorImplementation:
             if a is None or b is None or a.shape[1] != b.shape[1]:
                 return None
             with np.errstate(all="ignore"):
-                found[rows] = measure(a, b)
-            size = max(_MATRIX_NUMBERS // a.shape[1], 1)
+                results[rows] = measure(a, b)
+            batch_rows = max(_MATRIX_NUMBERS // a.shape[1], 1)
         valid = None if present.all() else present
-        return Vector(Kind.FLOAT, found, valid) if np.isfinite(found).all() else None
+        return Vector(Kind.FLOAT, results, valid) if np.isfinite(results).all() else None
 
     return vector
 
@@ -124,9 +129,9 @@ def matrix_of(column: Vector, rows: IntArray) -> FloatArray | None:
     return _matrix(column.table.held(numbers).tolist()) if packed is None else _finite(packed)
 
 
-def _pair(name: str, measure: Measure) -> Callable[[Any, Any], float]:
+def _similarity_function(name: str, measure: Measure) -> Callable[[Any, Any], float]:
     def similarity(a: Any, b: Any) -> float:
-        left, right = (_checked(name, each, gql.INVALID_ARGUMENT) for each in (a, b))
+        left, right = (_checked_numbers(name, each, gql.INVALID_ARGUMENT) for each in (a, b))
         if len(left) != len(right):
             raise argument_error(
                 name,
@@ -152,7 +157,9 @@ def check_numbers(name: str, items: Sequence[Any], *others: type) -> None:
         raise wrong_type(name, "a non-empty List of Numbers", wrong)
 
 
-def _checked(name: str, value: Any, diagnostics: gql.Diagnostics = gql.DEFAULT) -> FloatArray:
+def _checked_numbers(
+    name: str, value: Any, diagnostics: gql.Diagnostics = gql.DEFAULT
+) -> FloatArray:
     if type(value) is NumberVector:
         return value.numbers().astype(np.float64)
     check_numbers(name, expect_list(name, value))
@@ -179,7 +186,7 @@ for _name, _measure, _text in (
 ):
     FAMILY.add(
         f"{_name}(a :: {_NUMBERS}, b :: {_NUMBERS}) :: FLOAT", _text, vector=by_matrices(_measure)
-    )(_pair(_name, _measure))
+    )(_similarity_function(_name, _measure))
 
 
 def _rounded_matrix(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
@@ -218,7 +225,7 @@ def vector32(value: Any) -> list[float]:
 def vector(numbers: Any, dimension: Any, coordinate_type: Any) -> NumberVector:
     """Make a vector. Numbers are rounded or truncated to its type, and must be in its range."""
     if isinstance(numbers, str):
-        numbers = _read(numbers)
+        numbers = _parse_numbers(numbers)
     values = expect_list("vector", numbers)
     if coordinate_type not in COORDINATE_TYPES:
         names = ", ".join(COORDINATE_TYPES)
@@ -235,7 +242,7 @@ def vector(numbers: Any, dimension: Any, coordinate_type: Any) -> NumberVector:
             gql.INVALID_VECTOR_DIMENSIONS,
         )
     if len(values) != dimension:
-        raise _wrong(
+        raise _invalid_vector(
             f"{len(values)} numbers make no {dimension} dimensions: the length of the list must "
             "equal the dimension.",
             gql.WRONG_VALUE_TYPE,
@@ -251,21 +258,23 @@ def vector(numbers: Any, dimension: Any, coordinate_type: Any) -> NumberVector:
         raise argument_error("vector", f"{error}.", diagnostics) from None
 
 
-def _wrong(what: str, diagnostics: gql.Diagnostics = gql.WRONG_ARGUMENT_TYPE) -> CypherTypeError:
+def _invalid_vector(
+    what: str, diagnostics: gql.Diagnostics = gql.WRONG_ARGUMENT_TYPE
+) -> CypherTypeError:
     return CypherTypeError(
         f"Invalid input for function `vector()`: {what}", diagnostics=diagnostics
     )
 
 
-def _read(text: str) -> list[float]:
+def _parse_numbers(text: str) -> list[float]:
     """Parse the numbers of a vector from a text such as ``"[1, 2.5, 3e2]"``."""
     inner = text.strip()
     if len(text) > _TEXT_CHARS_MAX or inner[:1] != "[" or inner[-1:] != "]":
-        raise _wrong("a string must be numbers in brackets, such as [1, 2.5].")
+        raise _invalid_vector("a string must be numbers in brackets, such as [1, 2.5].")
     try:
         return [_number(part) for part in inner[1:-1].split(",")]
     except ValueError:
-        raise _wrong("the string contains an element that is not a number.") from None
+        raise _invalid_vector("the string contains an element that is not a number.") from None
 
 
 def _number(text: str) -> float:
@@ -291,7 +300,7 @@ def dimension_count(value: Any) -> int:
     "The norm of a vector: EUCLIDEAN or MANHATTAN.",
 )
 def norm(value: Any, metric: Any) -> float:
-    numbers = _checked("vector_norm", value)
+    numbers = _checked_numbers("vector_norm", value)
     if metric not in NORMS:
         raise argument_error("vector_norm", f"the metric must be one of {', '.join(NORMS)}.")
     return float(np.abs(numbers).sum() if metric == "MANHATTAN" else np.sqrt(numbers @ numbers))
@@ -311,8 +320,8 @@ def _distances(context: Context, arguments: Sequence[Vector], length: int) -> Ve
 )
 def distance(a: Any, b: Any, metric: Any) -> float:
     name = "vector_distance"
-    left = _checked(name, a)
-    right = _checked(name, b)
+    left = _checked_numbers(name, a)
+    right = _checked_numbers(name, b)
     if metric not in DISTANCES:
         raise argument_error(name, f"the metric must be one of {', '.join(DISTANCES)}.")
     if len(left) != len(right):

@@ -219,7 +219,7 @@ def test_a_node_that_was_not_found_removes_a_property(item):
 
 def test_a_constant_list_is_searched_once_for_each_repeated_value():
     text = "UNWIND range(1, 1000) AS i RETURN sum(toInteger(apoc.coll.contains([1, 2], i % 10)))"
-    with patch.object(plain_lists, "_listed", None):
+    with patch.object(plain_lists, "_as_python_lists", None):
         assert Graph().value(text) == 200
 
 
