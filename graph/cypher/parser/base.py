@@ -1,5 +1,11 @@
 """The cursor over the tokens that all parts of the parser share.
 
+``TokenCursor`` is the base class of the parser. ``at`` is the index of the next token in the
+lexer's parallel lists. For ``RETURN n``, ``kinds`` begins with ``"RETURN", "NAME"``, and ``values``
+with ``"RETURN", "n"``. ``accept`` consumes a token if it matches, ``expect`` raises a syntax error
+if it does not, and ``fail`` reports what was expected. A *keyword* has a token kind of its own. Any
+other *word* has the kind ``NAME``, and is matched by its text (``accept_word``).
+
 The parser avoids backtracking, so that parsing takes linear time. Sometimes a few tokens of
 lookahead are not enough: ``(a)-[...`` may be a pattern or a subtraction, and ``[x IN ...`` a
 comprehension or a list. The parser then consults ``Brackets``, a table of matching brackets that is
@@ -43,7 +49,11 @@ _CLOSER: Final = {"(": ")", "[": "]", "{": "}"}
 
 
 class Brackets:
-    """An index of a text's brackets: where each closes, its commas, and its last ``|``."""
+    """An index of a text's brackets, keyed by the token index of the opening bracket.
+
+    ``close`` gives the closing bracket, and ``bar`` the last ``|`` directly inside. ``has_comma``
+    holds the brackets with a comma directly inside.
+    """
 
     __slots__ = ("bar", "close", "has_comma")
 
@@ -83,6 +93,7 @@ class TokenCursor:
         # Keywords that earlier text has declared as variables, such as ``order`` in
         # ``MATCH (order:Order) RETURN order``.
         self.keyword_names: set[str] = set()
+        # Maps the lower-case names of user-defined functions to their names in the syntax tree.
         self.own_functions: Mapping[str, str] = {}
         self.memgraph = False  # whether the text is in Memgraph's dialect (``dialect.py``)
 

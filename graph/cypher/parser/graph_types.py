@@ -14,6 +14,11 @@
 
 ``IS`` may stand for a colon, and ``IMPLIES`` for ``=>``. Aliases are resolved here, and each key or
 uniqueness constraint of an element type becomes a command of its own.
+
+A *graph type* is a schema, and an *element type* describes one label or relationship type in it, as
+in ``(p:Person => {name :: STRING})``. The arrow marks the label as the one that *identifies* the
+element type. An *alias*, here ``p``, lets other elements of the command refer to it. The entry
+point is ``read_graph_type_command``.
 """
 
 from dataclasses import replace
@@ -63,6 +68,7 @@ class _BodyReader:
     def __init__(self, parser: Parser, action: str) -> None:
         self._parser = parser
         self._action = action
+        # By (entity, name): the element type, and for a relationship its two unresolved ends.
         self._elements: dict[tuple[str, str], tuple[ElementType, list[_Reference]]] = {}
         self._constraints: list[tuple[SchemaCommand, _Reference]] = []
         self._dropped: list[str] = []
@@ -91,11 +97,12 @@ class _BodyReader:
         return GraphTypeBody(elements, constraints, tuple(self._dropped), tuple(self._referenced))
 
     def _has_more(self) -> bool:
+        """Consume the comma before another item and return True, or the closing brace and False."""
         if self._parser.accept("}"):
             return False
         return self._parser.accept(",") or self._parser.fail("','", "'}'")
 
-    def _expect(self, symbols: str) -> None:
+    def _expect_symbols(self, symbols: str) -> None:
         for symbol in symbols:
             self._parser.expect(symbol)
 
@@ -131,6 +138,10 @@ class _BodyReader:
         return found.name
 
     def _element_type(self) -> None:
+        """Parse one node or relationship element type.
+
+        ``owner`` is the label or type it describes.
+        """
         parser = self._parser
         if not parser.accept("("):
             parser.fail("'('", "CONSTRAINT")
@@ -142,15 +153,15 @@ class _BodyReader:
                 "A relationship element type must point from left to right", at=parser.at + 1
             )
         if parser.kinds[parser.at : parser.at + 2] == [")", "-"]:
-            self._expect(")-[")
+            self._expect_symbols(")-[")
             ends.append(owner)
             owner = self._reference(RELATIONSHIP)
-        self._define(owner)
+        self._register_owner(owner)
         if not ends and self._accept_colon():
             implied = list(parser.list_of(lambda: parser.any_name("a label"), "&"))
         properties = self._properties(owner) if parser.accept("{") else None
         if ends:
-            self._expect("]->(")
+            self._expect_symbols("]->(")
             ends.append(self._reference(NODE))
         parser.expect(")")
         while parser.accept("REQUIRE"):
@@ -162,7 +173,8 @@ class _BodyReader:
         element = ElementType(owner.entity, owner.name, tuple(dict.fromkeys(implied)), properties)
         self._elements[owner.entity, owner.name] = element, ends
 
-    def _define(self, owner: _Reference) -> None:
+    def _register_owner(self, owner: _Reference) -> None:
+        """Check that an element type has its arrow and is new, and record its alias."""
         parser = self._parser
         if not owner.is_identifying:
             parser.fail("'=>'" if owner.name else "':'")
@@ -189,6 +201,7 @@ class _BodyReader:
         return tuple(found.items())
 
     def _constraint(self) -> None:
+        """Parse what follows CONSTRAINT."""
         parser = self._parser
         is_named = self._action == "drop" or parser.kinds[parser.at + 1] != "("
         name = parser.name("the name of a constraint") if is_named else None
@@ -198,9 +211,9 @@ class _BodyReader:
         parser.expect("FOR")
         parser.expect("(")
         if parser.accept(")"):
-            self._expect("-[")
+            self._expect_symbols("-[")
             owner = self._reference(RELATIONSHIP)
-            self._expect("]-")
+            self._expect_symbols("]-")
             parser.accept(">")
             parser.expect("(")
         else:

@@ -53,6 +53,7 @@ RESERVED: Final = _words(
     """
 )
 
+# Words that are keywords only in some places, and ordinary names wherever a variable may stand.
 _CONTEXTUAL: Final = _words(
     """
     ALLSHORTESTPATHS ANY ASSERT CALL CONSTRAINT CONSTRAINTS COUNT DATABASES DROP EXPLAIN EXTRACT
@@ -73,12 +74,12 @@ _KEYWORDS.update({word.lower(): word for word in RESERVED | _CONTEXTUAL})
 # signs of many scripts, and currency symbols. A dollar sign directly after a keyword begins a
 # parameter, as in ``LIMIT$n``. The blocks of ideographs, Hangul and private use have none of them,
 # and are skipped for a quicker start.
-_IN_NAMES: Final = "".join(
+_EXTRA_NAME_CHARACTERS: Final = "".join(
     char
     for char in map(chr, [*range(0x80, 0x3400), *range(0xA000, 0xAC00), *range(0xF900, 0x10000)])
     if category(char) in ("Mc", "Mn", "Pc", "Sc")
 )
-_BEFORE_VALUES: Final = "|".join(
+_KEYWORDS_BEFORE_PARAMETERS: Final = "|".join(
     RESERVED
     | _CONTEXTUAL
     | _words(
@@ -89,6 +90,7 @@ _BEFORE_VALUES: Final = "|".join(
     )
 )
 
+# MORE and KEYWORD in this pattern are placeholders for the two strings above.
 TOKEN_PATTERN: Final = re.compile(
     r"""[\s\ufeff]*+(?:
         (?P<word>(?=[^\W\d])(?:\w++(?![$MORE])|(?i:KEYWORD)(?=\$)|[\w$MORE]++))
@@ -100,7 +102,7 @@ TOKEN_PATTERN: Final = re.compile(
       | (?P<quoted>`(?:[^`]++|``)*+`)
       | (?P<end>\Z)
       | (?P<bad>.)
-    )""".replace("MORE", _IN_NAMES).replace("KEYWORD", _BEFORE_VALUES),
+    )""".replace("MORE", _EXTRA_NAME_CHARACTERS).replace("KEYWORD", _KEYWORDS_BEFORE_PARAMETERS),
     re.VERBOSE | re.DOTALL,
 )
 
@@ -172,7 +174,7 @@ def tokenize(text: str) -> Tokens:
     opened: list[_OpenString] = []
     position: int | None = 0
     while position is not None:
-        position = _read(tokens, position, opened)
+        position = _read_tokens(tokens, position, opened)
     # Two EOF tokens let the parser look two tokens ahead without a bounds check.
     for _ in range(2):
         tokens.add("EOF", "", len(text), len(text))
@@ -202,7 +204,7 @@ class _OpenString(Struct):
     depth: int = 0
 
 
-def _read(tokens: Tokens, position: int, opened: list[_OpenString]) -> int | None:
+def _read_tokens(tokens: Tokens, position: int, opened: list[_OpenString]) -> int | None:
     """Add the tokens from ``position`` on, and return None at the end of the text.
 
     After the literal part of an interpolated string, return the offset at which the caller must
@@ -225,10 +227,11 @@ def _read(tokens: Tokens, position: int, opened: list[_OpenString]) -> int | Non
         elif group == "symbol":
             kind = value
             if opened and value in "{}":
+                # This brace ends the ``{expression}`` of an interpolated string.
                 if value == "}" and not opened[-1].depth:
                     tokens.add(")", ")", start, end)
                     tokens.add(",", ",", start, end)
-                    return _plain_part(tokens, opened, end)
+                    return _literal_part(tokens, opened, end)
                 opened[-1].depth += 1 if value == "{" else -1
         elif group == "comment":
             continue
@@ -241,7 +244,7 @@ def _read(tokens: Tokens, position: int, opened: list[_OpenString]) -> int | Non
         elif group == "string":
             kind = "STRING"
             if tokens.ends and tokens.ends[-1] == start and tokens.values[-1] in ("s", "S"):
-                return _interpolated(tokens, opened, start)
+                return _begin_interpolation(tokens, opened, start)
         elif group == "number":
             kind = number_kind(value)
         elif group == "end":
@@ -257,15 +260,15 @@ def _read(tokens: Tokens, position: int, opened: list[_OpenString]) -> int | Non
     return None
 
 
-def _interpolated(tokens: Tokens, opened: list[_OpenString], start: int) -> int:
+def _begin_interpolation(tokens: Tokens, opened: list[_OpenString], start: int) -> int:
     """Begin an interpolated string whose quote is at ``start``. The last token is its ``s``."""
     tokens.values[-1] = INTERPOLATE
     tokens.add("(", "(", start, start + 1)
     opened.append(_OpenString(tokens.text[start], start))
-    return _plain_part(tokens, opened, start + 1)
+    return _literal_part(tokens, opened, start + 1)
 
 
-def _plain_part(tokens: Tokens, opened: list[_OpenString], start: int) -> int:
+def _literal_part(tokens: Tokens, opened: list[_OpenString], start: int) -> int:
     """Tokenize an interpolated string's next literal part, and return the offset after it."""
     text = tokens.text
     quote = opened[-1].quote

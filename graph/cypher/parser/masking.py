@@ -2,6 +2,8 @@
 
 The text is rebuilt from the lexer's tokens, so comments are left out, and a string is recognized
 in each spelling that the language has. Names of labels, properties and parameters stay.
+
+With ``ALL_LITERALS``, ``WHERE n.id IN [1, 2, 3]`` becomes ``WHERE n.id IN [?, ...]``.
 """
 
 from collections.abc import Mapping
@@ -37,11 +39,11 @@ def masked_text(text: str, masks: Mapping[str, str]) -> str:
             brackets.append(kind)
         elif kind in (")", "]", "}"):
             del brackets[-1:]
-        if mask is None:
+        if mask is None:  # not a literal
             parts.append(space + tokens.text[start:stop])
-        elif brackets[-1:] != ["["] or parts[-1].lstrip() != ",":
+        elif brackets[-1:] != ["["] or parts[-1].lstrip() != ",":  # not after a list's comma
             parts.append(space + mask)
-        elif parts[-2] == " ...":
+        elif parts[-2] == " ...":  # the dots cover this member, too, so drop its comma
             parts.pop()
         else:
             parts.append(" ..." if parts[-2].lstrip() == mask else space + mask)

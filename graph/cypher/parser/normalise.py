@@ -63,7 +63,7 @@ _LIFTS_AFTER: Final = {
     "YIELD": False,
 }
 # These keywords begin a clause only if a parenthesis follows. Otherwise they are names.
-_NAMES: Final = frozenset({"FOREACH", "INSERT"})
+_CLAUSES_BEFORE_PARENTHESIS: Final = frozenset({"FOREACH", "INSERT"})
 # After DISTINCT or an aggregate in a WITH, an expression in its WHERE may have to equal a projected
 # item. So the literals of that WHERE are not lifted.
 _NARROWS: Final = frozenset(name.upper() for name in AGGREGATES) | {"DISTINCT"}
@@ -81,8 +81,8 @@ _OPERAND_FOLLOWS: Final = frozenset(
 _OPERAND_MAY_FOLLOW: Final = frozenset({"CASE", "DISTINCT", "ELSE", "NOT", "THEN", "WHEN"})
 # After these keywords, ``*`` means all variables, as in ``RETURN *``.
 _STAR_FOLLOWS: Final = frozenset({"DISTINCT", "RETURN", "WITH", "YIELD"})
-_OF_PROJECTION: Final = frozenset({"LIMIT", "OFFSET", "ORDER", "SKIP"})
-_COUNTS: Final = frozenset({"OFFSET", "SKIP", "LIMIT"})
+_PROJECTION_KEYWORDS: Final = frozenset({"LIMIT", "OFFSET", "ORDER", "SKIP"})
+_ROW_COUNT_KEYWORDS: Final = frozenset({"OFFSET", "SKIP", "LIMIT"})
 # A number after these tokens may bound a path, as in ``*1..3``, ``{1,3}`` or ``SHORTEST 2``.
 _HOPS_FOLLOW: Final = frozenset(
     {"*", "..", "{", "{,", "ALLSHORTEST", "ANY", "BFS", "SHORTEST", "WSHORTEST"}
@@ -109,8 +109,8 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
 
     * ``lifts``: the current clause is one whose literals become parameters.
     * ``narrow``: the current projection has DISTINCT or an aggregate (see ``_NARROWS``).
-    * ``called``: the current clause is CALL, so that a brace opens a subquery.
-    * ``outer``: the values of ``floor`` to restore when the open subqueries end.
+    * ``is_in_call``: the current clause is CALL, so that a brace opens a subquery.
+    * ``outer_floors``: the values of ``floor`` to restore when the open subqueries end.
     * ``pieces``: the new text so far. Each literal adds the text before it and its parameter.
     """
     if len(text) > TEXT_CHARS_MAX:
@@ -118,41 +118,43 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
     literals: dict[str, Any] = {}
     pieces: list[str] = []
     copied = copied_before = 0  # how far ``text`` is copied, now and before the last literal
-    lifts = narrow = called = False
+    lifts = narrow = is_in_call = False
     depth = floor = 0  # the current bracket depth, and that of clauses (above 0 in CALL { })
-    outer: list[int] = []
+    outer_floors: list[int] = []
     before = ""  # the previous token: a word in upper case, a symbol, or the token's category
     for match in counted_tokens(TOKEN_PATTERN.finditer(text), text):
         group = match.lastgroup
         if group == "word":
-            before_word, before = before, _word(match["word"].upper(), before)
+            before_word, before = before, _classify_word(match["word"].upper(), before)
             if before in _VERBATIM and before_word == _VERBATIM[before]:
                 return text, {}
-            if depth == floor and _begins_part(before_word, before, text, match.end()):
-                called = before == "CALL"
+            if depth == floor and _begins_clause(before_word, before, text, match.end()):
+                is_in_call = before == "CALL"
                 lifts = _LIFTS_AFTER[before] and not (narrow and before == "WHERE")
                 # A projection continues through ORDER BY, SKIP and LIMIT. Other keywords end it.
-                narrow = narrow and before in _OF_PROJECTION
+                narrow = narrow and before in _PROJECTION_KEYWORDS
             elif before in _NARROWS and not lifts:
                 narrow = True
         elif group == "symbol":
             symbol = match["symbol"]
             if symbol in _OPEN:
-                if called and symbol == "{" and depth == floor:
+                if is_in_call and symbol == "{" and depth == floor:
                     # Treat the clauses inside CALL { } like top-level clauses.
-                    outer.append(floor)
-                    floor, called, lifts = depth + 1, False, False
+                    outer_floors.append(floor)
+                    floor = depth + 1
+                    is_in_call = lifts = False
                 depth += 1
             elif symbol in _CLOSE:
-                if outer and depth == floor:
-                    floor, lifts, narrow = outer.pop(), False, False
+                if outer_floors and depth == floor:
+                    floor = outer_floors.pop()
+                    lifts = narrow = False
                 depth -= 1
             elif symbol == ".." and before == "lifted":
                 # The last literal was the lower bound of a range, so put it back into the text.
                 del pieces[-2:]
                 copied = copied_before
                 literals.popitem()
-            before = _symbol(symbol, before)
+            before = _classify_symbol(symbol, before)
         elif group == "number" or group == "string":
             written = match[group]
             if before == "S" and group == "string" and text[match.start(group) - 1] in "sS":
@@ -178,18 +180,23 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
             break
         elif group == "bad":
             return text, {}
-    if not literals:
-        return text, literals
-    pieces += (text[copied:], "\n//", *[_TYPES[type(value)] for value in literals.values()])
-    return "".join(pieces), literals
+    key = _cache_key(pieces, text[copied:], literals) if literals else text
+    return key, literals
+
+
+def _cache_key(pieces: list[str], rest: str, literals: dict[str, Any]) -> str:
+    """Join the new text, and append a comment that lists the types of the literals."""
+    return "".join([*pieces, rest, "\n//", *[_TYPES[type(value)] for value in literals.values()]])
 
 
 def _row_count(written: str, before: str) -> int | None:
     """Return a SKIP or LIMIT count that should become a parameter; else None."""
-    return _integer(written) if before in _COUNTS and (before, written) != ("LIMIT", "1") else None
+    if before not in _ROW_COUNT_KEYWORDS or (before, written) == ("LIMIT", "1"):
+        return None
+    return _integer(written)
 
 
-def _word(word: str, before: str) -> str:
+def _classify_word(word: str, before: str) -> str:
     """Return the word, or "a variable" if it is a clause keyword in an operand's position."""
     if word in _LIFTS_AFTER and (
         before in _OPERAND_FOLLOWS or (before in _OPERAND_MAY_FOLLOW and _LIFTS_AFTER[word])
@@ -198,18 +205,18 @@ def _word(word: str, before: str) -> str:
     return word
 
 
-def _symbol(symbol: str, before: str) -> str:
+def _classify_symbol(symbol: str, before: str) -> str:
     """Classify a symbol as context for the next token, such as ``*`` or the comma of ``{1,3}``."""
     if symbol == "*" and before in _STAR_FOLLOWS:
         return "all variables"
     return "{," if symbol == "," and before in _BOUNDS else symbol
 
 
-def _begins_part(before: str, word: str, text: str, end: int) -> bool:
+def _begins_clause(before: str, word: str, text: str, end: int) -> bool:
     """Whether the word that ends at ``end`` begins a part of a query rather than being a name."""
     if word not in _LIFTS_AFTER or before in _NAME_FOLLOWS:
         return False
-    if word not in _NAMES:
+    if word not in _CLAUSES_BEFORE_PARENTHESIS:
         return True
     following = TOKEN_PATTERN.match(text, end)
     return following is not None and following["symbol"] == "("

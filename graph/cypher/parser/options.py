@@ -52,7 +52,7 @@ def read_options(parser: TokenCursor) -> tuple[str | None, dict[str, str]]:
                     f"CYPHER {version} is not supported: write CYPHER 5 or 25",
                     gql.INVALID_OPTION_VALUE,
                 )
-            _note(parser, given, "cypher version", version)
+            _set_option(parser, given, "cypher version", version)
             parser.at += 1
         while parser.kinds[parser.at + 1] == "=" and parser.is_name():
             _read_option(parser, given)
@@ -60,6 +60,7 @@ def read_options(parser: TokenCursor) -> tuple[str | None, dict[str, str]]:
 
 
 def _read_option(parser: TokenCursor, given: dict[str, str]) -> None:
+    """Parse ``name=value``. The cursor steps back so that an error points to the wrong word."""
     written = parser.any_name("the name of an option")
     name = _NAMES.get(written.lower())
     if name is None:
@@ -80,11 +81,12 @@ def _read_option(parser: TokenCursor, given: dict[str, str]) -> None:
             f"{value} is not a valid option for {name}. Valid options are: {valid}",
             gql.INVALID_OPTION_VALUE,
         )
-    _note(parser, given, name, value)
+    _set_option(parser, given, name, value)
     parser.at += 1
 
 
-def _note(parser: TokenCursor, given: dict[str, str], name: str, value: str) -> None:
+def _set_option(parser: TokenCursor, given: dict[str, str], name: str, value: str) -> None:
+    """Store an option in ``given``, and refuse a second, different value for it."""
     if given.setdefault(name, value) != value:
         _refuse(
             parser, f"Can't specify multiple conflicting values for {name}", gql.CONFLICTING_OPTIONS

@@ -1,5 +1,10 @@
 """Parses statements and clauses. This module is the parser's top layer and its entry point.
 
+The main flow is ``parse`` -> ``statement`` -> ``_query`` (NEXT) -> ``_union`` -> ``_single_query``
+-> ``clause``. The table ``_CLAUSES`` at the end maps a clause's keyword to the method that parses
+the rest, and that method gets the keyword's offset in the text as ``position``. Much newer syntax
+is rewritten to basic clauses here: FILTER and LET, for example, become a WITH.
+
 :func:`parse` turns text into a tree or raises ``CypherSyntaxError`` with the place shown. The
 parser knows the grammar only. What needs scopes or meaning (undefined variables, misplaced
 aggregates, what CREATE allows in a pattern) is left to ``analysis``.
@@ -31,16 +36,25 @@ from rayft.graph.cypher.parser.clauses.directives import (
     read_directives,
     read_memory_limit,
 )
-from rayft.graph.cypher.parser.clauses.grouping import GroupBy, grouped
+from rayft.graph.cypher.parser.clauses.grouping import GroupBy, without_group_by
 from rayft.graph.cypher.parser.clauses.hints import read_hints
-from rayft.graph.cypher.parser.clauses.load import PLACE_FUNCTIONS, read_load_csv, with_place
+from rayft.graph.cypher.parser.clauses.load import (
+    CSV_FUNCTION_COLUMNS,
+    read_load_csv,
+    with_csv_columns,
+)
 from rayft.graph.cypher.parser.clauses.merge import read_merge, with_own_values
 from rayft.graph.cypher.parser.clauses.search import (
     among_distinct_rows,
     read_search,
     read_search_after,
 )
-from rayft.graph.cypher.parser.clauses.sequences import as_clauses, before_next, chosen, part_of
+from rayft.graph.cypher.parser.clauses.sequences import (
+    as_clauses,
+    before_next,
+    conditional_query,
+    part_of,
+)
 from rayft.graph.cypher.parser.clauses.use import read_use
 from rayft.graph.cypher.parser.clauses.vector_writes import read_vector_write
 from rayft.graph.cypher.parser.commands.grammar import read_command, without_secrets
@@ -60,7 +74,7 @@ from rayft.graph.errors import CypherSyntaxError
 
 # After NEXT, a query that begins with one of these keywords does not inherit the previous query's
 # USE clause. Other queries, such as one that begins with FILTER, do inherit it.
-_OWN_DATABASE: Final = frozenset(
+_DOES_NOT_INHERIT_USE: Final = frozenset(
     {"CALL", "CREATE", "MATCH", "MERGE", "OPTIONAL", "RETURN", "UNWIND", "USE", "WHEN", "WITH"}
 )
 _READING: Final = (s.Match, s.Unwind, s.CallProcedure, s.CallSubquery)
@@ -79,15 +93,15 @@ class Parser(ExpressionParser):
     """Parses clauses and statements."""
 
     # A generated clause that must precede the last one read, for GROUP BY or SEARCH.
-    _before: s.Clause | None = None
+    _inserted_clause: s.Clause | None = None
     # While the query after a NEXT is parsed, these are the columns of the query before it.
-    _given: Sequence[str] = ()
+    _columns_before_next: Sequence[str] = ()
     # Maps the start and end offsets of each USE clause to its database. None disables collecting.
     uses: dict[tuple[int, int], str] | None = None
     _is_parallel = False  # the statement has ``CYPHER runtime=parallel``
     _is_optimized = True  # false if the statement has ``CYPHER optimizer=off``
     after_use = False  # a USE clause was read, and the query that it belongs to has not begun
-    partial = False  # a part of the statement has no USE clause
+    has_part_without_use = False  # some part of the statement has no USE clause
 
     def prefix(self) -> s.Mode:
         """Parse the optional prefixes of a statement: CYPHER, EXPLAIN or PROFILE, and USE."""
@@ -101,10 +115,11 @@ class Parser(ExpressionParser):
                 self.at += 1
             elif not self.after_use:
                 read_use(self)
-        self.partial = not self.after_use
+        self.has_part_without_use = not self.after_use
         return mode
 
     def statement(self) -> s.Statement | Command:
+        """Parse a whole statement. Each kind of command is tried in turn, and a query last."""
         mode = self.prefix()
         statement = (
             read_command(self, mode)
@@ -133,7 +148,7 @@ class Parser(ExpressionParser):
         rows = read_directives(self) if self.kinds[self.at] == "NAME" else None
         if self.kinds[self.at] == "USE" and self.at and self.values[0].upper() == "USING":
             self.error("Write USE before USING")
-        self.partial = False  # any part of the query that has no USE sets this again
+        self.has_part_without_use = False  # any part of the query that has no USE sets this again
         query = self._query()
         if self.kinds[self.at] == "NAME":
             read_memory_limit(self, "QUERY")
@@ -141,12 +156,13 @@ class Parser(ExpressionParser):
         return replace(
             query,
             mode=mode,
-            version=self.asked,
+            version=self.cypher_version,
             is_parallel=self._is_parallel,
             is_optimized=self._is_optimized,
         )
 
     def _fail_at_end(self, statement: s.Statement | Command) -> None:
+        """Raise the most helpful error for text that is left over after a statement."""
         if not isinstance(statement, s.Query):
             self.fail("the end of the command")
         clauses = statement.parts[-1].clauses
@@ -177,23 +193,25 @@ class Parser(ExpressionParser):
         self._is_parallel |= options.get("runtime") == "parallel"
         self._is_optimized &= options.get("optimizer") != "off"
         if version is not None:
-            self.asked = version
+            self.cypher_version = version
             self.memgraph = False
 
     # ------------------------------------------------------------------ queries
 
     def query(self) -> s.Query:
         """Parse a subquery, which does not see the columns before an enclosing NEXT."""
-        # ``partial`` is restored, too, since a subquery inherits the enclosing query's USE.
-        around = self._given, self.partial
-        self._given = ()
+        # ``has_part_without_use`` is restored, too, since a subquery inherits the enclosing query's
+        # USE.
+        around = self._columns_before_next, self.has_part_without_use
+        self._columns_before_next = ()
         query = self._query()
-        self._given, self.partial = around
+        self._columns_before_next, self.has_part_without_use = around
         return query
 
     def _query(self) -> s.Query:
+        """Parse a query, or several that NEXT joins, which are rewritten to one."""
         query = self._union()
-        before = self._given
+        before = self._columns_before_next
         clauses: list[s.Clause] = []  # the clauses of all queries before the last NEXT
         while self.accept_word("NEXT"):
             position = self.starts[self.at - 1]
@@ -203,18 +221,24 @@ class Parser(ExpressionParser):
                     at=self.at - 1,
                     detail="InvalidClauseComposition",
                 )
-            clauses += before_next(query, self._given, position)
-            self._given = column_names(query, self._given)
-            self.after_use = self.kinds[self.at] not in _OWN_DATABASE
+            clauses += before_next(query, self._columns_before_next, position)
+            self._columns_before_next = column_names(query, self._columns_before_next)
+            self.after_use = self.kinds[self.at] not in _DOES_NOT_INHERIT_USE
             query = self._union()
         if clauses:
             query = s.Query(
-                (s.SingleQuery((*clauses, *as_clauses(query, self._given, position))),), ()
+                (
+                    s.SingleQuery(
+                        (*clauses, *as_clauses(query, self._columns_before_next, position))
+                    ),
+                ),
+                (),
             )
-        self._given = before
+        self._columns_before_next = before
         return query
 
     def _union(self) -> s.Query:
+        """Parse a query with any number of UNIONs, or a conditional query that begins with WHEN."""
         read_use(self)
         if self.kinds[self.at] == "WHEN":
             return self._union_part(may_choose=True)
@@ -228,23 +252,25 @@ class Parser(ExpressionParser):
             if not union_all[-1]:
                 self.accept("DISTINCT")
             queries.append(self._union_part())
-        parts = [part_of(query, self._given, self.starts[self.at]) for query in queries]
+        parts = [
+            part_of(query, self._columns_before_next, self.starts[self.at]) for query in queries
+        ]
         return s.Query(tuple(parts), tuple(union_all))
 
     def _union_part(self, *, may_choose: bool = False) -> s.Query:
         """Parse one part of a UNION: clauses, or ``{ query }`` with a UNION of its own."""
         read_use(self)
         has_use = self.after_use
-        partial = self.partial
+        had_part_without_use = self.has_part_without_use
         self.after_use = False
         if self.accept("{"):
             query = self._in_braces()
         else:
             chooses = may_choose and self.accept("WHEN")
             query = self._conditional() if chooses else s.Query((self._single_query(),), ())
-            self.partial = True
+            self.has_part_without_use = True
         if has_use:
-            self.partial = partial
+            self.has_part_without_use = had_part_without_use
         return query
 
     def _conditional(self) -> s.Query:
@@ -260,25 +286,27 @@ class Parser(ExpressionParser):
                 break
         if self.accept("ELSE"):
             branches.append(self._union_part())
-        return chosen(predicates, branches, self._given, position)
+        return conditional_query(predicates, branches, self._columns_before_next, position)
 
     def _in_braces(self) -> s.Query:
-        floor = self._enter()
+        outer_depth = self._enter_nested_clauses()
         query = self._query()
-        self._leave(floor)
+        self._leave_nested_clauses(outer_depth)
         self.expect("}")
         return query
 
     def _single_query(self) -> s.SingleQuery:
-        around = self.place
+        """Parse clauses up to a RETURN or FINISH, or to the first token that begins none."""
+        outer_csv_functions = self.csv_functions
         clauses: list[s.Clause] = []
         while (clause := self.clause() or self._search_after(clauses)) is not None:
+            # Only CYPHER 5 demands a WITH between writing and reading. Otherwise one is inserted.
             wrote = bool(clauses) and isinstance(clauses[-1], UPDATING)
-            if wrote and isinstance(clause, _READING) and self.asked != "5":
+            if wrote and isinstance(clause, _READING) and self.cypher_version != "5":
                 clauses.append(s.With(_EVERYTHING, None, position=clause.position))
-            if self._before is not None:
-                clauses += among_distinct_rows(clauses, self._before)
-                self._before = None
+            if self._inserted_clause is not None:
+                clauses += among_distinct_rows(clauses, self._inserted_clause)
+                self._inserted_clause = None
             clauses.append(clause)
             if isinstance(clause, (s.Return, s.Finish)):
                 break
@@ -288,14 +316,15 @@ class Parser(ExpressionParser):
                 "a clause such as MATCH, CREATE, MERGE, UNWIND, WITH, CALL or RETURN",
                 diagnostics=gql.UNEXPECTED_END if self.kinds[self.at] == "EOF" else gql.DEFAULT,
             )
-        self.place = around
+        self.csv_functions = outer_csv_functions
         return s.SingleQuery(tuple(clauses))
 
     def _search_after(self, clauses: list[s.Clause]) -> s.Clause | None:
-        self._before, clause = read_search_after(self, clauses)
+        self._inserted_clause, clause = read_search_after(self, clauses)
         return clause
 
     def clause(self) -> s.Clause | None:
+        """Parse one clause, or return None if none is next. It may set ``_inserted_clause``."""
         at = self.at
         reader = _CLAUSES.get(self.kinds[at])
         if reader is None:
@@ -329,10 +358,10 @@ class Parser(ExpressionParser):
         return self._match(position, optional=True)
 
     def _match(self, position: int, optional: bool = False) -> s.Clause:
-        patterns = self.matched()
+        patterns = self.match_patterns()
         hints = read_hints(self)
         match = s.Match(patterns, self._where(), optional, hints, position=position)
-        self._before, clause = read_search(self, match)
+        self._inserted_clause, clause = read_search(self, match)
         return clause
 
     def _unwind(self, position: int) -> s.Clause:
@@ -342,9 +371,9 @@ class Parser(ExpressionParser):
 
     def _with(self, position: int) -> s.Clause:
         projection, keys = self._projection_and_keys()
-        clause = s.With(with_place(self, projection), self._where(), position=position)
+        clause = s.With(with_csv_columns(self, projection), self._where(), position=position)
         if keys is not None:
-            self._before, clause = grouped(self, clause, keys)
+            self._inserted_clause, clause = without_group_by(self, clause, keys)
         return clause
 
     def _filter(self, position: int) -> s.Clause:
@@ -370,7 +399,7 @@ class Parser(ExpressionParser):
         projection, keys = self._projection_and_keys()
         clause = s.Return(projection, position=position)
         if keys is not None:
-            self._before, clause = grouped(self, clause, keys)
+            self._inserted_clause, clause = without_group_by(self, clause, keys)
         return clause
 
     def _finish(self, position: int) -> s.Clause:
@@ -410,6 +439,7 @@ class Parser(ExpressionParser):
         return list(self.list_of(self.expression))
 
     def ordering(self, projection: s.Projection) -> s.Projection:
+        """Parse any ORDER BY, SKIP and LIMIT, and add them to a projection."""
         order_by: tuple[s.SortItem, ...] = ()
         if self.accept("ORDER"):
             self.expect("BY")
@@ -425,6 +455,7 @@ class Parser(ExpressionParser):
         return s.With(self.ordering(_EVERYTHING), None, word, position=position)
 
     def _projection_item(self) -> s.ProjectionItem:
+        """Parse a column. Without an alias, it is named after its variable or its text."""
         begin = self.at
         expression = self.expression()
         last = self.at - 1
@@ -514,7 +545,7 @@ class Parser(ExpressionParser):
                 variable = self.name("a variable")
                 self.at += 1
                 value = self.expression()
-                only_map = self.asked == "25"
+                only_map = self.cypher_version == "25"
                 return s.SetProperties(
                     variable, value, follows == "+=", only_map, position=position
                 )
@@ -571,12 +602,13 @@ class Parser(ExpressionParser):
         if not isinstance(called, s.CallProcedure):
             return called
         *before, last = read_vector_write(self, called, begin)
-        self._before = before[0] if before else None
+        self._inserted_clause = before[0] if before else None
         return last
 
     def _call_of_version(self, position: int) -> s.CallProcedure:
+        """Parse a procedure call. Under CYPHER 25, ``dbms.components`` is another procedure."""
         call = self.procedure_call(position)
-        differs = self.asked == "25" and call.name == "dbms.components"
+        differs = self.cypher_version == "25" and call.name == "dbms.components"
         return replace(call, name="@" + call.name) if differs else call
 
     def optional_call(self, position: int) -> s.Clause:
@@ -603,13 +635,13 @@ class Parser(ExpressionParser):
             imports = () if everything else self._imports()
             self.expect(")", *([] if everything else ["','"]))
         self.expect("{")
-        place = self.place
+        outer_csv_functions = self.csv_functions
         if imports is None and self.kinds[self.at] != "WITH":
-            self.place = ()  # without imports, linenumber() and file() are null inside
-        floor = self._enter()
+            self.csv_functions = ()  # without imports, linenumber() and file() are null inside
+        outer_depth = self._enter_nested_clauses()
         query = self.query()
-        self.place = place
-        self._leave(floor)
+        self.csv_functions = outer_csv_functions
+        self._leave_nested_clauses(outer_depth)
         if not self.accept("}"):
             if isinstance(query.parts[-1].clauses[-1], s.Return):
                 self.fail("an operator", "','", "ORDER BY", "SKIP", "LIMIT", "UNION", "'}'")
@@ -624,24 +656,24 @@ class Parser(ExpressionParser):
             found.append(s.Variable(self.name("a variable"), position=position))
             if not self.accept(","):
                 break
-        found.extend(s.Variable(PLACE_FUNCTIONS[function]) for function in self.place)
+        found.extend(s.Variable(CSV_FUNCTION_COLUMNS[function]) for function in self.csv_functions)
         return tuple(found)
 
-    def _enter(self) -> int:
-        """Begin parsing nested clauses, and return the previous ``floor`` for ``_leave``.
+    def _enter_nested_clauses(self) -> int:
+        """Begin parsing nested clauses, and return the previous ``clause_depth``, to restore later.
 
         Each expression in them gets its own check against the nesting limit. If the clauses are
         inside an expression, as in ``EXISTS { }``, the check of that outer expression covers them.
         """
-        floor = self.floor
-        apart = self.depth == floor
+        outer_depth = self.clause_depth
+        is_outside_expression = self.depth == outer_depth
         self.deeper(_CLAUSE_LEVELS)
-        if apart:
-            self.floor = self.depth
-        return floor
+        if is_outside_expression:
+            self.clause_depth = self.depth
+        return outer_depth
 
-    def _leave(self, floor: int) -> None:
-        self.floor = floor
+    def _leave_nested_clauses(self, outer_depth: int) -> None:
+        self.clause_depth = outer_depth
         self.depth -= _CLAUSE_LEVELS
 
     # ------------------------------------------------------------------ IN TRANSACTIONS
@@ -713,7 +745,7 @@ class Parser(ExpressionParser):
         self.expect("IN")
         source = self.expression()
         self.expect("|", "an operator")
-        floor = self._enter()
+        outer_depth = self._enter_nested_clauses()
         clauses: list[s.Clause] = []
         while True:
             at = self.at
@@ -729,7 +761,7 @@ class Parser(ExpressionParser):
                     diagnostics=gql.INVALID_FOREACH,
                 )
             clauses.append(clause)
-        self._leave(floor)
+        self._leave_nested_clauses(outer_depth)
         if not clauses:
             self.fail("CREATE", "MERGE", "SET", "REMOVE", "DELETE", "FOREACH")
         self.expect(")", "an operator", "an updating clause")
@@ -760,7 +792,7 @@ def parse(
     try:
         parser = Parser(tokenize(text))
         parser.own_functions = own_functions or {}
-        parser.asked = version
+        parser.cypher_version = version
         parser.memgraph = memgraph
         return parser.statement()
     except CypherSyntaxError as error:

@@ -22,6 +22,12 @@ relationship), and operators such as ``&`` and ``!``. A mixture such as ``:A|B:C
 it is refused with a suggested correction. In the WHERE of a comprehension, ``|`` may also begin the
 projection, as in ``[x IN list WHERE x:A | x.name]``. The last bar does that, and ``separator`` is
 its token index.
+
+The main flow is ``match_patterns`` -> ``path`` -> ``chain``, which calls ``node`` and
+``relationship`` in turn. A *step* is what stands between two nodes: a relationship or a quantified
+path. The class inherits the token cursor (``base.py``): ``at`` is the index of the next token, and
+``kinds[at]`` its kind. ``climb(1)`` parses a whole nested expression. ``deeper`` adds to the
+nesting depth, which is limited, and the caller subtracts the same amount when it is done.
 """
 
 from abc import abstractmethod
@@ -67,7 +73,7 @@ LABEL_BEGIN: Final = ANY_NAMES | {"!", "%", "(", "$", "PARAMETER"}
 Hops = tuple[int | None, int | None]
 _WEIGHTED: Final = {"WSHORTEST": "lightest", "ALLSHORTEST": "all lightest"}
 # Kuzu's keywords that may follow the asterisk.
-_OF_KUZU: Final = {
+_KUZU_ADVICE: Final = {
     "SHORTEST": "MATCH p = ANY SHORTEST (a)-[:R]->{1,5}(b)",
     "ALL": "MATCH p = ALL SHORTEST (a)-[:R]->{1,5}(b)",
     "TRAIL": "MATCH p = TRAIL (a)-[:R]->{1,5}(b)",
@@ -92,12 +98,13 @@ Bounds = tuple[int, int | None]
 Steps = list[RelationshipPattern | QuantifiedPath]
 
 
-def _at_most(condition: Lambda | None, hops: Parameter | None) -> Lambda | None:
+def _with_length_limit(condition: Lambda | None, hops: Parameter | None) -> Lambda | None:
     """Extend a relationship's filter so that it limits each path to ``hops`` relationships."""
     if hops is None:
         return condition
     given = condition.variables if condition else ()
     place = hops.position
+    # The limit needs the lambda's third variable, the path. Hidden names fill the missing ones.
     names = (*given, *(" relationship", " node", " path")[len(given) :])
     length = FunctionCall("length", (Variable(names[2], position=place),), False, position=place)
     test: Expression = Binary("<=", length, hops, position=place)
@@ -112,7 +119,7 @@ class PatternParser(TokenCursor):
     # While a comprehension's WHERE is parsed, the token index of the ``|`` that ends it.
     separator: int | None = None
     # The property map before a lambda, as in Memgraph's -[*BFS {open: true} (r, n | ...)]-.
-    _before_lambda: Expression | None = None
+    _properties_before_lambda: Expression | None = None
     # The number of paths that Memgraph's *KSHORTEST asks for. ``path`` turns it into a selector.
     _paths_wanted: Expression | None = None
 
@@ -196,12 +203,13 @@ class PatternParser(TokenCursor):
         return tuple(names), tuple(dynamic)
 
     def _alternatives(self, what: str) -> LabelTerm:
+        """Parse ``A|B|...``, the label operator that binds least tightly."""
         position = self.starts[self.at]
         # Count two levels: walking a label term takes twice the stack of walking an expression.
         self.deeper(2)
         terms = [self._conjunction(what)]
         colon: int | None = None
-        while self.kinds[self.at] == "|" and not self._separates():
+        while self.kinds[self.at] == "|" and not self._is_comprehension_bar():
             self.at += 1
             if self.kinds[self.at] == ":":
                 colon = self.at
@@ -223,6 +231,7 @@ class PatternParser(TokenCursor):
         return terms[0] if len(terms) == 1 else joined("&", terms, position)
 
     def _factor(self, what: str) -> LabelTerm:
+        """Parse a name, ``%``, a dynamic label or a term in parentheses, after any ``!``."""
         at = self.at
         position = self.starts[at]
         while self.kinds[self.at] == "!":
@@ -272,7 +281,7 @@ class PatternParser(TokenCursor):
         self.expect(")", "an operator")
         return DynamicLabels(names, word != "any", position=self.starts[at])
 
-    def _separates(self) -> bool:
+    def _is_comprehension_bar(self) -> bool:
         """Whether the next ``|`` ends a comprehension's WHERE, rather than joining labels."""
         if self.separator is None:
             return False
@@ -288,13 +297,13 @@ class PatternParser(TokenCursor):
     def hops_and_search(self) -> tuple[Hops, Lambda | None, PathSearch | None]:
         """Parse the bounds, filter and search of a relationship, from its asterisk on."""
         self.at += 1
-        if advice := _OF_KUZU.get(self.values[self.at].upper()):
+        if advice := _KUZU_ADVICE.get(self.values[self.at].upper()):
             self.error(f"Write this before the pattern instead: {advice}")
         if self.accept_word("BFS"):
             bounds = self._bounds()
             most = self._bound_as_parameter()
-            self._before_lambda = self._properties()
-            return bounds, _at_most(self._lambda("a filter", 3), most), PathSearch("one")
+            self._properties_before_lambda = self._properties()
+            return bounds, _with_length_limit(self._lambda("a filter", 3), most), PathSearch("one")
         for word, kind in _WEIGHTED.items():
             if self.accept_word(word):
                 return self._weighted(word, kind)
@@ -307,7 +316,7 @@ class PatternParser(TokenCursor):
             return (low or 1, high), None, None
         bounds = self._bounds()
         most = self._bound_as_parameter()
-        return bounds, _at_most(self._lambda("a filter", 3), most), None
+        return bounds, _with_length_limit(self._lambda("a filter", 3), most), None
 
     def _bound_as_parameter(self) -> Parameter | None:
         """Parse the upper bound in Memgraph's ``*..$n``. In ``*.. $n``, $n is the property map."""
@@ -329,6 +338,7 @@ class PatternParser(TokenCursor):
         return low, self.number_at()
 
     def _weighted(self, word: str, kind: str) -> tuple[Hops, Lambda | None, PathSearch]:
+        """Parse the rest of ``*WSHORTEST`` or ``*ALLSHORTEST``: bound, weight, total and filter."""
         begin = self.at
         if self.kinds[begin] == "(" and self.kinds[begin + 2] == ")":  # as in Kuzu
             self.error(f"Write the weight as (r, n | r.{self.values[begin + 1]})")
@@ -343,7 +353,7 @@ class PatternParser(TokenCursor):
                 )
         if self.written_parameter():
             self.error(f"The bound of *{word} cannot be a parameter: write the number", at=begin)
-        self._before_lambda = self._properties()
+        self._properties_before_lambda = self._properties()
         weight = self._lambda("a weight", 2)
         if weight is None:
             self.error(f"*{word} needs a weight, such as (r, n | r.weight)")
@@ -464,6 +474,7 @@ class PatternParser(TokenCursor):
         return None
 
     def relationship(self) -> RelationshipPattern:
+        """Parse a relationship with its whole arrow, such as ``-[r:R*1..3]->`` or ``<--``."""
         position = self.starts[self.at]
         left = self.accept("<")
         self.expect("-", meant="<--" if left else "")
@@ -485,9 +496,9 @@ class PatternParser(TokenCursor):
                     types = names
                     test = None
             if self.kinds[self.at] == "*":
-                self._before_lambda = None
+                self._properties_before_lambda = None
                 hops, condition, search = self.hops_and_search()
-                properties = self._before_lambda
+                properties = self._properties_before_lambda
             elif self.kinds[self.at] == "..":
                 self.error(
                     "A range of lengths needs an asterisk: write *1..3",
@@ -522,7 +533,7 @@ class PatternParser(TokenCursor):
 
     # ------------------------------------------------------------------ paths
 
-    def matched(self) -> tuple[PathPattern, ...]:
+    def match_patterns(self) -> tuple[PathPattern, ...]:
         """Parse a MATCH's optional match mode, such as REPEATABLE ELEMENTS, and its patterns."""
         repeatable = self._match_mode()
         at = self.at
@@ -633,35 +644,39 @@ class PatternParser(TokenCursor):
         """Parse a path: alternating nodes and relationships, and quantified paths."""
         nodes: list[NodePattern] = []
         steps: Steps = []
-        written = 0
+        written_nodes = 0
         while True:
-            due = len(nodes) == len(steps)
-            if self._path_inside():
-                if not nodes and not self._repeated_after():
+            is_node_due = len(nodes) == len(steps)
+            if self._opens_path():  # a path in parentheses
+                if not nodes and not self._has_quantifier_after():
                     return self._in_parentheses(variable, at, selector)
-                if due:
-                    nodes.append(self._nobody())
+                if is_node_due:
+                    nodes.append(self._anonymous_node())
                 steps.append(self._quantified_path())
-            elif due and (not steps or isinstance(steps[-1], RelationshipPattern) or self._open()):
+            elif is_node_due and (
+                not steps or isinstance(steps[-1], RelationshipPattern) or self._at_parenthesis()
+            ):
                 count_work(EXPRESSION_WORK)
                 # The first two nodes have one step: a lookup, or their relationship.
-                if is_matched and written != 1:
+                if is_matched and written_nodes != 1:
                     self.count_steps()
                     _check_size(len(steps))
                 nodes.append(self.node())
-                written += 1
-            elif due:
-                nodes.append(self._nobody())
+                written_nodes += 1
+            elif is_node_due:  # the pattern ends with a quantified path
+                nodes.append(self._anonymous_node())
                 break
             elif self.kinds[self.at] == "-" or self.kinds[self.at] == "<":
                 steps.append(self._quantified(self.relationship()))
             else:
                 break
-        if self._open():
+        if self._at_parenthesis():
             self.error(
                 "Two node patterns must be connected by a relationship, or separated by a comma"
             )
-        if not written and all(isinstance(s, QuantifiedPath) and not s.hops[0] for s in steps):
+        if not written_nodes and all(
+            isinstance(s, QuantifiedPath) and not s.hops[0] for s in steps
+        ):
             self.error(
                 "A path pattern must have at least one node or relationship: every part of this "
                 "one can be repeated 0 times",
@@ -671,23 +686,23 @@ class PatternParser(TokenCursor):
             variable, tuple(nodes), tuple(steps), None, selector, position=self.starts[at]
         )
 
-    def _nobody(self) -> NodePattern:
+    def _anonymous_node(self) -> NodePattern:
         return NodePattern(None, (), None, position=self.starts[self.at])
 
-    def _open(self) -> bool:
+    def _at_parenthesis(self) -> bool:
         return self.kinds[self.at] == "("
 
     # ------------------------------------------------------------------ repetition
 
-    def _path_inside(self) -> bool:
+    def _opens_path(self) -> bool:
         """Whether the next token is a ``(`` that opens a path rather than a node."""
         kinds = self.kinds
         at = self.at + 1
-        if not self._open():
+        if not self._at_parenthesis():
             return False
         return kinds[at] == "(" or (kinds[at] in ANY_NAMES and kinds[at + 1] == "=")
 
-    def _repeated_after(self) -> bool:
+    def _has_quantifier_after(self) -> bool:
         """Whether the parenthesized group that begins at the next token has a quantifier."""
         close = self.brackets.close.get(self.at)
         if close is None:
@@ -700,7 +715,7 @@ class PatternParser(TokenCursor):
     ) -> PathPattern:
         """Parse a whole path in parentheses, which may have a predicate of its own."""
         begin = self.at
-        path, where = self._inside()
+        path, where = self._path_and_where()
         if self.kinds[self.at] in ("(", "-", "<"):
             self.error("A path in parentheses needs a quantifier here, such as + or {1,3}")
         if path.selector is not None or path.shortest is not None:
@@ -717,7 +732,7 @@ class PatternParser(TokenCursor):
             position=self.starts[at],
         )
 
-    def _inside(self) -> tuple[PathPattern, Expression | None]:
+    def _path_and_where(self) -> tuple[PathPattern, Expression | None]:
         self.expect("(")
         # Parenthesised paths can nest, also in expressions, so they count towards the depth limit.
         self.deeper(2)
@@ -729,7 +744,7 @@ class PatternParser(TokenCursor):
 
     def _quantified_path(self) -> QuantifiedPath:
         at = self.at
-        path, where = self._inside()
+        path, where = self._path_and_where()
         hops = self._repetition()
         if hops is None:
             self.error("A path in parentheses needs a quantifier here, such as + or {1,3}")
@@ -796,7 +811,7 @@ class PatternParser(TokenCursor):
             count = None if self.accept_word("SHORTEST") else self._number_of_paths()
             return PathSelector(count or one, position=position), self._path_mode()
         if not self.accept_word("SHORTEST"):
-            written = self.values[at].upper() in PathMode.__members__ and not self._open()
+            written = self.values[at].upper() in PathMode.__members__ and not self._at_parenthesis()
             return None, self._path_mode() if written else None
         count = self._number_of_paths()
         mode = self._path_mode()

@@ -24,6 +24,12 @@
     rule  :=  properties IS [NODE | REL | RELATIONSHIP] (UNIQUE | KEY)
            |  property IS NOT NULL  |  EXISTS (property)
            |  property (IS :: | :: | IS TYPED) type
+
+The entry point is ``read_schema_command``. It returns a ``SchemaCommand``, whose first fields are
+the action, the target ("index" or "constraint"), the kind, the name, the label, the properties and
+the entity ("node" or "relationship"). ``parser`` is the cursor over the tokens
+(``parser/base.py``). ``at`` is the index of the next token, and ``kinds[at]`` its kind. ``accept``
+consumes a token if it matches, and ``expect`` insists on it.
 """
 
 import re
@@ -31,7 +37,7 @@ from typing import TYPE_CHECKING, Final
 
 from rayft.graph import gql
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.parser.dialect import show_meaning
+from rayft.graph.cypher.parser.dialect import memgraph_show
 from rayft.graph.cypher.parser.lexer import ANY_NAMES
 from rayft.graph.cypher.parser.show import read_show
 from rayft.graph.cypher.parser.types import read_type
@@ -48,14 +54,17 @@ _PROVIDERS: Final = {
     "range": ("range-1.0",),
     "text": ("text-1.0", "text-2.0", "text-3.0"),
 }
-_CALLED: Final = {"createnodeindex": "node", "createrelationshipindex": "relationship"}
+_ENTITIES_BY_PROCEDURE: Final = {
+    "createnodeindex": "node",
+    "createrelationshipindex": "relationship",
+}
 _REPEATED: Final = "Neo.ClientError.Schema.RepeatedPropertyInCompositeSchema"
 # Matches the options that set the bounds of a point index. Neo4j needs them, and Rayft does not.
 _BOUNDS: Final = re.compile(r"spatial\.(cartesian|wgs-84)(-3d)?\.(min|max)")
 _INVALID_ARGUMENTS: Final = "Neo.ClientError.General.InvalidArguments"
 _INDEX_WORDS: Final = {"BTREE", "EDGE", "FULLTEXT", "LOOKUP", "POINT", "RANGE", "TEXT", "VECTOR"}
 # Kinds of index to which Memgraph gives names.
-_NAMED: Final = ("text", "vector", "text edge", "vector edge")
+_NAMED_IN_MEMGRAPH: Final = ("text", "vector", "text edge", "vector edge")
 _VECTOR_CONFIG: Final = ("dimension", "capacity", "metric", "resize_coefficient", "scalar_kind")
 _METRICS: Final = {"cos": "COSINE", "l2sq": "EUCLIDEAN"}
 _DUMP: Final = ["DUMP", "DATABASE"]  # as in Memgraph
@@ -65,6 +74,7 @@ def read_schema_command(parser: Parser, mode: s.Mode) -> s.SchemaCommand | s.Sho
     """Parse a schema or SHOW command if one is next."""
     kind = parser.kinds[parser.at]
     follows = parser.kinds[parser.at + 1]
+    # ``CREATE (n)`` and ``CREATE p = (n)`` begin a query instead.
     if kind == "CREATE" and follows != "(" and parser.kinds[parser.at + 2] != "=":
         if follows == "CONSTRAINT":
             parser.at += 2
@@ -88,16 +98,16 @@ def read_schema_command(parser: Parser, mode: s.Mode) -> s.SchemaCommand | s.Sho
             return _drop_index(parser, index, mode)
         parser.fail("INDEX", "CONSTRAINT")
     elif kind == "SHOW":
-        return _shown(parser, mode)
+        return _read_show_command(parser, mode)
     elif kind == "CALL":
-        return _called_index(parser, mode)
+        return _index_from_procedure_call(parser, mode)
     elif [word.upper() for word in parser.values[parser.at : parser.at + 2]] == _DUMP:
         parser.at += 2
         return s.ShowCommand("dump", mode)
     return None
 
 
-def _shown(parser: Parser, mode: s.Mode) -> s.ShowCommand | None:
+def _read_show_command(parser: Parser, mode: s.Mode) -> s.ShowCommand | None:
     """Parse a SHOW command. Return None if SHOW is only the first clause of a query."""
     begin = parser.at
     parser.at += 1
@@ -105,15 +115,15 @@ def _shown(parser: Parser, mode: s.Mode) -> s.ShowCommand | None:
     if command.yields and parser.kinds[parser.at] not in ("EOF", ";"):
         parser.at = begin
         return None
-    return show_meaning(command) if parser.memgraph else command
+    return memgraph_show(command) if parser.memgraph else command
 
 
-def _called_index(parser: Parser, mode: s.Mode) -> s.SchemaCommand | None:
+def _index_from_procedure_call(parser: Parser, mode: s.Mode) -> s.SchemaCommand | None:
     """Parse ``CALL db.index.vector.createNodeIndex(...)`` as a command that creates an index."""
     words = [value.lower() for value in parser.values[parser.at + 1 : parser.at + 9]]
     if words[:-1] != ["db", ".", "index", ".", "vector", ".", words[6] if words[6:] else ""]:
         return None
-    entity = _CALLED.get(words[6])
+    entity = _ENTITIES_BY_PROCEDURE.get(words[6])
     if entity is None:
         return None
     begin = parser.at
@@ -155,10 +165,10 @@ def _index_kind(parser: Parser) -> str | None:
 
 
 def _create_index(parser: Parser, kind: str, mode: s.Mode) -> s.SchemaCommand:
-    if _of_memgraph(parser) or kind == "edge":
+    if _is_memgraph_form(parser) or kind == "edge":
         return _index_of_memgraph(parser, "create", kind, mode)
     name = _optional_name(parser)
-    if name is not None and kind in _NAMED and parser.kinds[parser.at] == "ON":
+    if name is not None and kind in _NAMED_IN_MEMGRAPH and parser.kinds[parser.at] == "ON":
         return _named_index_of_memgraph(parser, kind, name, mode)
     if_exists = _if_not_exists(parser)
     if not parser.accept("FOR"):
@@ -166,11 +176,11 @@ def _create_index(parser: Parser, kind: str, mode: s.Mode) -> s.SchemaCommand:
     properties: tuple[str, ...] = ()
     label = ""
     if kind in ("vector", "fulltext"):
-        return _searched_index(parser, kind, name, if_exists, mode)
+        return _create_search_index(parser, kind, name, if_exists, mode)
     if kind == "lookup":
         entity = _lookup(parser)
     else:
-        entity, variable, label = _entity(parser)
+        entity, variable, label = _pattern_with_one_name(parser)
         parser.expect("ON")
         begin = parser.at
         one = parser.kinds[begin] != "("
@@ -187,11 +197,11 @@ def _create_index(parser: Parser, kind: str, mode: s.Mode) -> s.SchemaCommand:
     )
 
 
-def _searched_index(
+def _create_search_index(
     parser: Parser, kind: str, name: str | s.Parameter | None, if_exists: bool, mode: s.Mode
 ) -> s.SchemaCommand:
     """Parse the rest of CREATE VECTOR INDEX or CREATE FULLTEXT INDEX."""
-    entity, variable, labels = _entities(parser)
+    entity, variable, labels = _pattern_with_names(parser)
     parser.expect("ON")
     if kind == "fulltext":
         parser.expect_word("EACH")
@@ -251,7 +261,7 @@ def _lookup(parser: Parser) -> str:
 
 
 def _drop_index(parser: Parser, kind: str, mode: s.Mode) -> s.SchemaCommand:
-    if _of_memgraph(parser):
+    if _is_memgraph_form(parser):
         return _index_of_memgraph(parser, "drop", kind, mode)
     name = _parameter(parser) or parser.name("the name of an index")
     if_exists = _if_exists(parser)
@@ -260,7 +270,7 @@ def _drop_index(parser: Parser, kind: str, mode: s.Mode) -> s.SchemaCommand:
 
 def _index_of_memgraph(parser: Parser, action: str, kind: str, mode: s.Mode) -> s.SchemaCommand:
     """Parse Memgraph's form of an index: ``ON :Label`` or ``ON :Label(a, b)``."""
-    label, properties = _place_of_memgraph(parser)
+    label, properties = _memgraph_label_and_keys(parser)
     if properties and kind == "range" and parser.accept("WITH"):
         _order_config(parser)
     entity = "relationship" if kind == "edge" else "node"
@@ -282,6 +292,7 @@ def _index_of_memgraph(parser: Parser, action: str, kind: str, mode: s.Mode) -> 
 def _order_config(parser: Parser) -> None:
     """Skip ``CONFIG {"order": "DESC"}``, since every range index is readable in both directions."""
     parser.expect_word("CONFIG")
+    # Each of the five tokens is matched by its kind, or by its text with or without quotes.
     for kind, words in (("{", ()), ("", ("ORDER",)), (":", ()), ("", ("ASC", "DESC")), ("}", ())):
         word = parser.values[parser.at].strip("'\"").upper()
         if parser.kinds[parser.at] != kind and word not in words:
@@ -289,7 +300,7 @@ def _order_config(parser: Parser) -> None:
         parser.at += 1
 
 
-def _place_of_memgraph(parser: Parser) -> tuple[str, tuple[str, ...]]:
+def _memgraph_label_and_keys(parser: Parser) -> tuple[str, tuple[str, ...]]:
     """Parse ``ON :Label`` or ``ON :Label(a, b)``, and return the label and the properties."""
     parser.expect("ON")
     parser.expect(":")
@@ -307,7 +318,7 @@ def _named_index_of_memgraph(
 ) -> s.SchemaCommand:
     """Parse the rest of Memgraph's CREATE TEXT INDEX or CREATE VECTOR INDEX, starting at ON."""
     begin = parser.at
-    label, properties = _place_of_memgraph(parser)
+    label, properties = _memgraph_label_and_keys(parser)
     options = None
     if kind.startswith("vector"):
         if len(properties) != 1:
@@ -423,14 +434,14 @@ def _wrong_config(kind: str, value: s.Expression) -> tuple[str, gql.Diagnostics]
 def _create_constraint(parser: Parser, mode: s.Mode) -> s.SchemaCommand:
     name = _optional_name(parser)
     if_exists = _if_not_exists(parser)
-    lenient = _of_memgraph(parser) and parser.accept("ON")
+    lenient = _is_memgraph_form(parser) and parser.accept("ON")
     if lenient:
         verb = "ASSERT"
     elif parser.accept("FOR"):
         verb = "REQUIRE"
     else:
         parser.fail("FOR", "ON")
-    entity, variable, label = _entity(parser)
+    entity, variable, label = _pattern_with_one_name(parser)
     if not (parser.accept("ASSERT") or parser.accept("REQUIRE")):
         parser.fail(verb)
     kind, properties, types = read_rule(parser, entity, variable)
@@ -451,9 +462,9 @@ def _create_constraint(parser: Parser, mode: s.Mode) -> s.SchemaCommand:
 
 
 def _drop_constraint(parser: Parser, mode: s.Mode) -> s.SchemaCommand:
-    if _of_memgraph(parser):
+    if _is_memgraph_form(parser):
         parser.at += 1
-        entity, variable, label = _entity(parser)
+        entity, variable, label = _pattern_with_one_name(parser)
         parser.expect("ASSERT")
         kind, properties, types = read_rule(parser, entity, variable)
         return s.SchemaCommand(
@@ -472,7 +483,7 @@ def read_rule(
     """Parse a constraint's rule. Return its kind, its properties and any required type."""
     begin = parser.at
     if parser.accept("EXISTS"):
-        return "exists", _one(parser, _property_list(parser, variable), begin), None
+        return "exists", _single_property(parser, _property_list(parser, variable), begin), None
     if parser.kinds[begin] == "(":
         properties = _property_list(parser, variable, what="constraint")
     else:
@@ -480,12 +491,12 @@ def read_rule(
         _check_unique(parser, properties, "constraint")
     says_is = parser.accept("IS")
     if parser.accept("::") or (says_is and parser.accept_word("TYPED")):
-        return "type", _one(parser, properties, begin), read_type(parser)
+        return "type", _single_property(parser, properties, begin), read_type(parser)
     if not says_is:
         parser.fail("IS", "'::'")
     if parser.accept("NOT"):
         parser.expect("NULL")
-        return "exists", _one(parser, properties, begin), None
+        return "exists", _single_property(parser, properties, begin), None
     return read_uniqueness(parser, entity, "NOT NULL", "':: type'", "TYPED"), properties, None
 
 
@@ -507,7 +518,7 @@ def read_uniqueness(parser: Parser, entity: str, *alternatives: str) -> str:
     return "key"
 
 
-def _one(parser: Parser, properties: tuple[str, ...], at: int) -> tuple[str, ...]:
+def _single_property(parser: Parser, properties: tuple[str, ...], at: int) -> tuple[str, ...]:
     if len(properties) > 1:
         parser.error(
             "This kind of constraint can be on only one property; create one constraint per "
@@ -533,7 +544,7 @@ def _optional_name(parser: Parser) -> str | s.Parameter | None:
     return parser.name("a name") if kind in ANY_NAMES else _parameter(parser)
 
 
-def _of_memgraph(parser: Parser) -> bool:
+def _is_memgraph_form(parser: Parser) -> bool:
     """Whether ON is next as a keyword, and not as the name of an index or constraint."""
     return parser.kinds[parser.at] == "ON" and parser.kinds[parser.at + 1] not in ("FOR", "IF")
 
@@ -553,16 +564,16 @@ def _if_exists(parser: Parser) -> bool:
     return True
 
 
-def _entity(parser: Parser) -> tuple[str, str, str]:
+def _pattern_with_one_name(parser: Parser) -> tuple[str, str, str]:
     """Parse ``(n:Label)`` or ``()-[r:TYPE]-()``; return the entity kind, variable and name."""
     at = parser.at
-    entity, variable, labels = _entities(parser)
+    entity, variable, labels = _pattern_with_names(parser)
     if len(labels) != 1:
         parser.error("Expected (n:Label) or ()-[r:TYPE]-() with one label or type", at=at)
     return entity, variable, labels[0]
 
 
-def _entities(parser: Parser) -> tuple[str, str, tuple[str, ...]]:
+def _pattern_with_names(parser: Parser) -> tuple[str, str, tuple[str, ...]]:
     """Parse ``(n:A|B)`` or ``()-[r:R|S]-()``; return the entity kind, variable and names."""
     at = parser.at
     path = parser.path()

@@ -7,6 +7,8 @@ names and ``s"... {expressions} ..."``.
 A line that begins with a colon where a statement could begin is a command to the program that
 reads the script (``:param x => 1``), as in cypher-shell. It ends with the line. Neo4j Browser's
 ``:auto`` is skipped: a statement follows it, and has a transaction of its own in any case.
+
+``split_script`` is the simplest way to use it.
 """
 
 import re
@@ -19,7 +21,7 @@ from rayft.graph.cypher.parser.lexer import TOKEN_PATTERN
 
 _QUOTES: Final = ("'", '"', "`")
 # Matches characters that can neither end a statement nor begin a string, quoted name or comment.
-_DULL: Final = re.compile(r"[^;'\"`/]++")
+_UNIMPORTANT: Final = re.compile(r"[^;'\"`/]++")
 _AUTO: Final = re.compile(r":auto\b", re.IGNORECASE)
 _LONG_CHARS: Final = 1 << 16
 
@@ -43,7 +45,7 @@ class ScriptReader:
         self._line = 1  # the line of the first character of ``_text``
         self._begin = -1  # the offset of the unfinished statement; -1 if there is none
         self._position = 0  # the offset up to which ``_text`` was read
-        self._enough = 0  # the length at which an unclosed string is scanned again
+        self._rescan_length = 0  # the length at which an unclosed string is scanned again
 
     @property
     def open_text(self) -> str:
@@ -58,7 +60,7 @@ class ScriptReader:
     def feed(self, text: str) -> Iterator[ScriptStatement]:
         """Take the next whole lines of a script, and yield the statements that end in them."""
         self._text += text
-        if len(self._text) >= self._enough:
+        if len(self._text) >= self._rescan_length:
             yield from self._read(last=False)
 
     def finish(self) -> Iterator[ScriptStatement]:
@@ -76,10 +78,10 @@ class ScriptReader:
         """
         text = self._text
         position = self._position
-        self._enough = 0
+        self._rescan_length = 0
         while True:
             if self._begin >= 0:
-                position = _dull_end(text, position)
+                position = _skip_unimportant(text, position)
             match = TOKEN_PATTERN.match(text, position)
             assert match is not None and match.lastgroup is not None
             group = match.lastgroup
@@ -102,7 +104,7 @@ class ScriptReader:
                     self._begin = start if self._begin < 0 else self._begin
                 # An unclosed string is rescanned only when its length has doubled.
                 size = len(text) - start
-                self._enough = start + 2 * size if size > _LONG_CHARS else 0
+                self._rescan_length = start + 2 * size if size > _LONG_CHARS else 0
                 position = start
                 break
             if self._begin < 0 and (auto := _AUTO.match(text, start)):
@@ -118,27 +120,27 @@ class ScriptReader:
             elif self._begin < 0:
                 self._begin = start
             position = end
-        self._forget(position)
+        self._discard_finished(position)
 
-    def _forget(self, position: int) -> None:
+    def _discard_finished(self, position: int) -> None:
         """Discard the buffered text that precedes the unfinished statement."""
         keep_from = self._begin if self._begin >= 0 else position
         self._line = self._line_of(keep_from)
         self._text = self._text[keep_from:]
         self._position = position - keep_from
-        self._enough -= keep_from
+        self._rescan_length -= keep_from
         self._begin = 0 if self._begin >= 0 else -1
-        self._counted = (0, self._line)
+        self._last_known_line = (0, self._line)
 
-    _counted = (0, 1)  # the last offset whose line is known, and that line
+    _last_known_line = (0, 1)  # the last offset whose line is known, and that line
 
     def _line_of(self, offset: int) -> int:
-        before, line = self._counted
+        before, line = self._last_known_line
         if offset < before:
             before = 0
             line = self._line
         line += self._text.count("\n", before, offset)
-        self._counted = (offset, line)
+        self._last_known_line = (offset, line)
         return line
 
 
@@ -159,9 +161,9 @@ def _line_end(text: str, start: int) -> int:
     return len(text) if end < 0 else end
 
 
-def _dull_end(text: str, start: int) -> int:
+def _skip_unimportant(text: str, start: int) -> int:
     """Skip to the next semicolon, quote or slash. Nothing else matters inside a statement."""
-    match = _DULL.match(text, start)
+    match = _UNIMPORTANT.match(text, start)
     return match.end() if match else start
 
 

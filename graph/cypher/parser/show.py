@@ -18,6 +18,10 @@ A command with YIELD can be a clause among others (``read_show_clause``).
 
 The words before INDEXES and CONSTRAINTS choose rows by their ``type``; the command carries the
 types that they allow.
+
+``what`` is the name of the table that a command shows, such as "indexes". Its rows come from the
+hidden procedure ``@show indexes`` (``library/procedures/schema_show.py``). The tables in
+``CHOSEN_BY`` are known only to the gateway, which passes their rows in as a parameter.
 """
 
 from collections.abc import Collection
@@ -34,15 +38,15 @@ if TYPE_CHECKING:
     from rayft.graph.cypher.parser.parser import Parser
 
 
-_ENDS: Final = frozenset(["YIELD", "WHERE", "RETURN"])
-_FOLLOWING: Final = frozenset(
+_SELECTION_KEYWORDS: Final = frozenset(["YIELD", "WHERE", "RETURN"])
+_CLAUSE_KEYWORDS: Final = frozenset(
     ("CALL", "CREATE", "FILTER", "LET", "MATCH", "MERGE", "OPTIONAL", "SHOW", "UNWIND", "WITH")
 )
 _WORDS_MAX: Final = 8
 _NAMES_FOLLOW: Final = [
     [word + plural] for word in ("DATABASE", "SETTING", "TRANSACTION") for plural in ("", "S")
 ]
-_SHOWN: Final = {
+_TABLES_BY_WORDS: Final = {
     "CONSTRAINT INFO": "constraint info",
     "CURRENT GRAPH TYPE": "current graph type",
     "CURRENT USER": "current user",
@@ -105,7 +109,7 @@ _TYPES_25: Final = {
 _INDEX_TYPES: Final = ("FULLTEXT", "LOOKUP", "POINT", "RANGE", "TEXT", "VECTOR")
 _ENTITIES: Final = {"NODE": "NODE", "REL": "RELATIONSHIP", "RELATIONSHIP": "RELATIONSHIP"}
 # Maps the words after NODE or RELATIONSHIP to the constraint types for nodes and relationships.
-_RULES: Final = {
+_CONSTRAINT_TYPES: Final = {
     **dict.fromkeys(
         ("UNIQUE", "UNIQUENESS", "PROPERTY UNIQUE", "PROPERTY UNIQUENESS"),
         ("UNIQUENESS", "RELATIONSHIP_UNIQUENESS"),
@@ -121,7 +125,7 @@ _RULES: Final = {
 
 def read_show(parser: Parser, mode: s.Mode) -> s.ShowCommand:
     """Parse what follows SHOW."""
-    what, types = _what(parser)
+    what, types = _read_table_name(parser)
     names = _names(parser, what)
     return replace(read_selection(parser, what, mode), types=types, names=names)
 
@@ -152,7 +156,7 @@ def read_selection(
         returns = parser.projection() if parser.accept("RETURN") else None
     elif parser.accept("WHERE"):
         where = parser.expression()
-    if yields is None and parser.kinds[parser.at] in _FOLLOWING:
+    if yields is None and parser.kinds[parser.at] in _CLAUSE_KEYWORDS:
         _refuse_unnamed(parser, what, all_columns)
     return s.ShowCommand(what, mode, yields, all_columns, order, where, returns, position=position)
 
@@ -160,7 +164,7 @@ def read_selection(
 def read_show_clause(parser: Parser, position: int) -> s.CallProcedure:
     """Parse SHOW as a clause of a query: ``SHOW INDEXES YIELD name WHERE ...``."""
     begin = parser.at
-    what, types = _what(parser)
+    what, types = _read_table_name(parser)
     names = _names(parser, what)
     if what not in _CLAUSES and what not in CHOSEN_BY and what != CONSTRAINTS_25:
         parser.error(f"SHOW {what.upper()} cannot be combined with other clauses", at=begin)
@@ -209,7 +213,12 @@ def _names(parser: Parser, what: str) -> tuple[s.Expression, ...]:
     """Parse the optional names of the rows to show: strings, or lists of strings."""
     at = parser.at
     kind = parser.kinds[parser.at]
-    if what not in ("settings", *CHOSEN_BY) or kind in (*_ENDS, *_FOLLOWING, "EOF", ";"):
+    if what not in ("settings", *CHOSEN_BY) or kind in (
+        *_SELECTION_KEYWORDS,
+        *_CLAUSE_KEYWORDS,
+        "EOF",
+        ";",
+    ):
         return ()
     if what == "databases" and kind in ANY_NAMES:
         parser.at += 1
@@ -217,13 +226,13 @@ def _names(parser: Parser, what: str) -> tuple[s.Expression, ...]:
     return parser.list_of(parser.expression)
 
 
-def _what(parser: Parser) -> tuple[str, tuple[str, ...]]:
+def _read_table_name(parser: Parser) -> tuple[str, tuple[str, ...]]:
     """Parse the words after SHOW. Return the listing's name, and the types to filter it by."""
     begin = parser.at
     words: list[str] = []
     while parser.kinds[parser.at] in ANY_NAMES and len(words) < _WORDS_MAX:
         word = parser.values[parser.at].upper()
-        if word in _ENDS or (words and word in _FOLLOWING):
+        if word in _SELECTION_KEYWORDS or (words and word in _CLAUSE_KEYWORDS):
             break
         words.append(word)
         parser.at += 1
@@ -236,8 +245,8 @@ def _what(parser: Parser) -> tuple[str, tuple[str, ...]]:
     text = " ".join(words)
     if text in ("DEFAULT DATABASE", "HOME DATABASE"):
         return "databases", ("neo4j" if words[0] == "DEFAULT" else "",)
-    if text in _SHOWN:
-        return _SHOWN[text], ()
+    if text in _TABLES_BY_WORDS:
+        return _TABLES_BY_WORDS[text], ()
     if words and words[-1] in ("INDEX", "INDEXES"):
         kind = " ".join(words[:-1])
         if kind in ("", "ALL"):
@@ -258,18 +267,18 @@ def _what(parser: Parser) -> tuple[str, tuple[str, ...]]:
             "RAFT INFO",
             "STORAGE INFO",
         )
-    rules = _rules(parser, words[:-1], begin)
-    if parser.asked == "25":
+    rules = _constraint_types(parser, words[:-1], begin)
+    if parser.cypher_version == "25":
         return CONSTRAINTS_25, tuple(_TYPES_25.get(rule, rule) for rule in rules)
     return "constraints", rules
 
 
-def _rules(parser: Parser, words: list[str], begin: int) -> tuple[str, ...]:
+def _constraint_types(parser: Parser, words: list[str], begin: int) -> tuple[str, ...]:
     """The constraint types that the words of SHOW CONSTRAINTS select; empty for all."""
     if words in ([], ["ALL"]):
         return ()
     entity = _ENTITIES.get(words[0])
-    found = _RULES.get(" ".join(words if entity is None else words[1:]))
+    found = _CONSTRAINT_TYPES.get(" ".join(words if entity is None else words[1:]))
     if found is None:
         parser.error(
             "Expected UNIQUENESS, EXISTENCE, KEY or PROPERTY TYPE before CONSTRAINTS, "

@@ -10,6 +10,8 @@
 A name may have several words (``TIMESTAMP WITH TIME ZONE``), so the longest that fits is taken.
 After a type, ``|`` belongs to it only if another type follows: it does not in
 ``[x IN l WHERE x IS :: INTEGER | x]``.
+
+The entry point is ``read_type``. ``cursor`` is the parser's position in the tokens (``base.py``).
 """
 
 from itertools import takewhile
@@ -70,7 +72,7 @@ def read_type(cursor: TokenCursor) -> ValueType:
     Raises ``CypherSyntaxError`` if no type is next, or if only some types of a union are NOT NULL.
     """
     begin = cursor.at
-    found = _one(cursor)
+    found = _read_member(cursor)
     if found is None:
         # ``::`` without spaces may be meant as one of Memgraph's enum values, like Status::Good.
         unspaced = begin > 1 and cursor.ends[begin - 2] + 2 == cursor.starts[begin]
@@ -80,7 +82,7 @@ def read_type(cursor: TokenCursor) -> ValueType:
     alternatives = list(found)
     while cursor.kinds[cursor.at] == "|" and cursor.kinds[cursor.at + 2] not in _NO_TYPE_BEFORE:
         cursor.at += 1
-        found = _one(cursor)
+        found = _read_member(cursor)
         if found is None:
             cursor.at -= 1
             break
@@ -90,9 +92,9 @@ def read_type(cursor: TokenCursor) -> ValueType:
     return ValueType(tuple(dict.fromkeys(alternatives)))
 
 
-def _one(cursor: TokenCursor) -> tuple[TypeName, ...] | None:
+def _read_member(cursor: TokenCursor) -> tuple[TypeName, ...] | None:
     """Parse one member of a union of types, or a bracketed union; None if none is next."""
-    name = _known(cursor)
+    name = _read_type_name(cursor)
     if name is None:
         return None
     element: ValueType | None = None
@@ -144,7 +146,7 @@ def read_coordinates(cursor: TokenCursor) -> str | None:
     return name
 
 
-def _known(cursor: TokenCursor) -> str | None:
+def _read_type_name(cursor: TokenCursor) -> str | None:
     """Consume the longest matching type name, and return its canonical form, or None."""
     ahead = (_word(cursor, at) for at in range(cursor.at, cursor.at + _WORDS_MAX))
     words = list(takewhile(bool, ahead))

@@ -24,7 +24,7 @@ else:
 
 # A prefilter: lowercased text without a match has no USE clause.
 _MAY_USE: Final = re.compile(r"use(?<!\wuse)[\s`/\ufeff]|\\u")
-_MAY_GO_ON: Final = re.compile(r"(?<![:.])next\b", re.IGNORECASE)  # the keyword NEXT
+_NEXT_KEYWORD: Final = re.compile(r"(?<![:.])next\b", re.IGNORECASE)  # the keyword NEXT
 _NOT_A_LINE_END: Final = re.compile(r"[^\r\n]")
 
 
@@ -57,9 +57,9 @@ def _find(text: str) -> UseClauses | None:
         # Usually the only USE clause is at the start, and the rest of the statement need not be
         # parsed.
         rest = parser.kinds[parser.at :]
-        if "USE" in rest or (uses and ("UNION" in rest or _MAY_GO_ON.search(text))):
+        if "USE" in rest or (uses and ("UNION" in rest or _NEXT_KEYWORD.search(text))):
             parser.statement()
-        partial = parser.partial
+        partial = parser.has_part_without_use
     except CypherError, RecursionError:
         partial = False  # the server will report the mistake
     pieces = []

@@ -2,6 +2,9 @@
 
 The names follow from the text alone. The exception is a procedure with ``YIELD *``, whose columns
 only the analysis knows.
+
+For example, ``MATCH (b)-->(a) RETURN *`` becomes ``... RETURN a, b``. ``sequences.py`` needs these
+names to rewrite NEXT and WHEN. ``given`` are always the variables in scope before the query.
 """
 
 from collections.abc import Iterable, Iterator
@@ -17,7 +20,7 @@ def with_named_columns(query: s.Query, given: Iterable[str]) -> s.Query:
     ``given`` are the input variables of each part of the query. Raises ``CypherSyntaxError`` if a
     RETURN would have no columns.
     """
-    return replace(query, parts=tuple(_named(part, given) for part in query.parts))
+    return replace(query, parts=tuple(_with_star_expanded(part, given) for part in query.parts))
 
 
 def column_names(query: s.Query, given: Iterable[str]) -> list[str]:
@@ -25,17 +28,17 @@ def column_names(query: s.Query, given: Iterable[str]) -> list[str]:
     last = query.parts[0].clauses[-1]
     if not isinstance(last, s.Return):
         return []
-    return _projected(last.projection, _variables(query.parts[0].clauses[:-1], given))
+    return _column_names_of(last.projection, _variables(query.parts[0].clauses[:-1], given))
 
 
-def _named(part: s.SingleQuery, given: Iterable[str]) -> s.SingleQuery:
+def _with_star_expanded(part: s.SingleQuery, given: Iterable[str]) -> s.SingleQuery:
     last = part.clauses[-1]
     if not isinstance(last, s.Return) or not last.projection.star:
         return part
-    shape = last.projection
-    new = {item.name for item in shape.items}
-    names = [name for name in _variables(part.clauses[:-1], given) if name not in new]
-    if not names and not new:
+    projection = last.projection
+    explicit_names = {item.name for item in projection.items}
+    names = [name for name in _variables(part.clauses[:-1], given) if name not in explicit_names]
+    if not names and not explicit_names:
         raise CypherSyntaxError(
             "RETURN * is not allowed when there are no variables in scope",
             detail="NoVariablesInScope",
@@ -46,11 +49,11 @@ def _named(part: s.SingleQuery, given: Iterable[str]) -> s.SingleQuery:
         )
         for name in sorted(names)
     )
-    named = replace(shape, star=False, items=items + shape.items)
+    named = replace(projection, star=False, items=items + projection.items)
     return s.SingleQuery((*part.clauses[:-1], replace(last, projection=named)))
 
 
-def _projected(projection: s.Projection, before: Iterable[str]) -> list[str]:
+def _column_names_of(projection: s.Projection, before: Iterable[str]) -> list[str]:
     new = [item.name for item in projection.items]
     kept = sorted(name for name in before if name not in new) if projection.star else []
     return kept + new
@@ -61,18 +64,18 @@ def _variables(clauses: Iterable[s.Clause], given: Iterable[str]) -> dict[str, N
     names = dict.fromkeys(given)
     for clause in clauses:
         if isinstance(clause, s.With):
-            names = dict.fromkeys(_projected(clause.projection, names))
+            names = dict.fromkeys(_column_names_of(clause.projection, names))
         else:
-            names.update(dict.fromkeys(_declared(clause)))
+            names.update(dict.fromkeys(_declared_variables(clause)))
     return names
 
 
-def _declared(clause: s.Clause) -> Iterator[str]:
+def _declared_variables(clause: s.Clause) -> Iterator[str]:
     if isinstance(clause, (s.Match, s.Create)):
         for path in clause.patterns:
-            yield from _in_path(path)
+            yield from _path_variables(path)
     elif isinstance(clause, s.Merge):
-        yield from _in_path(clause.pattern)
+        yield from _path_variables(clause.pattern)
     elif isinstance(clause, s.Unwind):
         yield clause.variable
     elif isinstance(clause, s.CallProcedure):
@@ -89,11 +92,11 @@ def _declared(clause: s.Clause) -> Iterator[str]:
             yield clause.transactions.status
 
 
-def _in_path(path: s.PathPattern) -> Iterator[str]:
+def _path_variables(path: s.PathPattern) -> Iterator[str]:
     names = [path.variable, *(node.variable for node in path.nodes)]
     for step in path.relationships:
         if isinstance(step, s.QuantifiedPath):
-            yield from _in_path(step.path)
+            yield from _path_variables(step.path)
             continue
         names.append(step.variable)
         names.append(None if step.search is None else step.search.total)

@@ -7,6 +7,8 @@
 
 Cypher implicitly groups by the columns that do not aggregate. In the usual case, GROUP BY lists
 exactly those columns, and no WITH is needed.
+
+The parser calls ``without_group_by`` for each WITH or RETURN that has a GROUP BY.
 """
 
 from collections.abc import Mapping
@@ -30,7 +32,7 @@ class GroupBy(NamedTuple):
     keys: list[Expression] | None
 
 
-def grouped[Projecting: (With, Return)](
+def without_group_by[Projecting: (With, Return)](
     parser: Parser, clause: Projecting, group_by: GroupBy
 ) -> tuple[With | None, Projecting]:
     """Rewrite a clause with GROUP BY. Return a WITH to insert before it (or None), and the clause.
@@ -45,7 +47,7 @@ def grouped[Projecting: (With, Return)](
     non_aggregates = {item.expression for item in items if not aggregates(item.expression)}
     keys = non_aggregates
     if group_by.keys is not None:
-        keys = {_key(parser, key, items, group_by.at) for key in group_by.keys}
+        keys = {_resolved_key(parser, key, items, group_by.at) for key in group_by.keys}
     if non_aggregates == keys or projection.star:
         # Implicit grouping suffices. Without any aggregate, grouping is the same as DISTINCT.
         projection = replace(projection, distinct=projection.distinct or not aggregate_items)
@@ -60,10 +62,10 @@ def grouped[Projecting: (With, Return)](
         Projection(aggregate_items + grouping, False, not aggregate_items, (), None, None), None
     )
     columns |= {item.expression: Variable(item.name) for item in aggregate_items}
-    return grouping_clause, _after(parser, clause, columns, group_by.at)
+    return grouping_clause, _reading_columns(parser, clause, columns, group_by.at)
 
 
-def _after[Projecting: (With, Return)](
+def _reading_columns[Projecting: (With, Return)](
     parser: Parser, clause: Projecting, columns: Mapping[Expression, Variable], at: int
 ) -> Projecting:
     """Rewrite a clause to read precomputed columns in place of their expressions."""
@@ -86,7 +88,9 @@ def _after[Projecting: (With, Return)](
     return clause
 
 
-def _key(parser: Parser, key: Expression, items: tuple[ProjectionItem, ...], at: int) -> Expression:
+def _resolved_key(
+    parser: Parser, key: Expression, items: tuple[ProjectionItem, ...], at: int
+) -> Expression:
     """Resolve a key of GROUP BY, where an alias hides a variable of the same name."""
     aliases = {item.name: item.expression for item in items if item.aliased}
     resolved = aliases.get(key.name, key) if isinstance(key, Variable) else key

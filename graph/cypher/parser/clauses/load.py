@@ -8,6 +8,10 @@
 
 ``linenumber()`` and ``file()`` read hidden columns of that call. Each later WITH passes these
 columns on, until one aggregates. Where the columns are not in scope, both functions return null.
+
+``parser`` is the cursor over the tokens (``parser/base.py``). ``at`` is the index of the next
+token, and ``kinds[at]`` its kind. ``accept`` consumes a token if it matches, and ``expect`` insists
+on it.
 """
 
 from dataclasses import replace
@@ -32,7 +36,7 @@ if TYPE_CHECKING:
 
 # Maps each function to the hidden column that it reads. The leading space keeps these names apart
 # from the client's variables.
-PLACE_FUNCTIONS: Final = {"linenumber": " linenumber", "file": " file"}
+CSV_FUNCTION_COLUMNS: Final = {"linenumber": " linenumber", "file": " file"}
 
 _ENDS = ("EOF", ";", "}", "UNION")
 
@@ -55,48 +59,52 @@ def read_load_csv(parser: Parser) -> CallProcedure | None:
     file = parser.expression()
     delimiter: Expression = Literal(",")
     quote: Expression = Literal('"')
-    empty: Expression = Literal("")
-    ignore = False
+    null_text: Expression = Literal("")
+    ignore_bad = False
     memgraph = not headers and (parser.accept("WITH") or parser.accept_word("NO"))
     if memgraph:
         headers = parser.kinds[parser.at - 1] == "WITH"
         parser.expect_word("HEADER")
-        ignore = parser.accept_word("IGNORE")
-        if ignore and not parser.accept_word("BAD"):
+        ignore_bad = parser.accept_word("IGNORE")
+        if ignore_bad and not parser.accept_word("BAD"):
             parser.fail("BAD")
         delimiter = _option(parser, "DELIMITER", delimiter)
         quote = _option(parser, "QUOTE", quote)
-        empty = _option(parser, "NULLIF", Literal(None))
+        null_text = _option(parser, "NULLIF", Literal(None))
     parser.expect("AS", "an operator")
     variable = parser.name("a variable")
     if not memgraph:
         delimiter = _option(parser, "FIELDTERMINATOR", delimiter)
     if parser.kinds[parser.at] in _ENDS:
         parser.error("A query cannot end with LOAD CSV: continue with RETURN, CREATE, MERGE, ...")
-    arguments = (file, Literal(headers), delimiter, quote, empty, Literal(ignore))
+    arguments = (file, Literal(headers), delimiter, quote, null_text, Literal(ignore_bad))
+    # The hidden columns are made only if the statement has a call of their function anywhere.
     words = zip(parser.tokens.values, parser.kinds[1:], strict=False)
-    asked = {value.lower() for value, follows in words if follows == "("}
-    parser.place = tuple(name for name in PLACE_FUNCTIONS if name in asked)
-    columns = (("row", variable), *((name, PLACE_FUNCTIONS[name]) for name in parser.place))
+    called_names = {value.lower() for value, follows in words if follows == "("}
+    parser.csv_functions = tuple(name for name in CSV_FUNCTION_COLUMNS if name in called_names)
+    columns = (
+        ("row", variable),
+        *((name, CSV_FUNCTION_COLUMNS[name]) for name in parser.csv_functions),
+    )
     return CallProcedure(LOAD_CSV, arguments, columns, None, position=parser.starts[begin])
 
 
-def place_in_file(parser: ExpressionParser, function: str, position: int) -> Expression:
+def csv_function_value(parser: ExpressionParser, function: str, position: int) -> Expression:
     """The expression for ``linenumber()`` or ``file()`` at the current position."""
-    if function in parser.place:
-        return Variable(PLACE_FUNCTIONS[function], position=position)
+    if function in parser.csv_functions:
+        return Variable(CSV_FUNCTION_COLUMNS[function], position=position)
     return Literal(None, position=position)
 
 
-def with_place(parser: Parser, projection: Projection) -> Projection:
+def with_csv_columns(parser: Parser, projection: Projection) -> Projection:
     """Add the hidden columns for ``linenumber()`` and ``file()`` to a WITH's projection."""
-    if not parser.place or projection.star:
+    if not parser.csv_functions or projection.star:
         return projection
     expressions = (part for item in projection.items for part in walk(item.expression))
     if projection.distinct or any(map(is_aggregate, expressions)):
-        parser.place = ()
+        parser.csv_functions = ()
         return projection
-    names = (PLACE_FUNCTIONS[function] for function in parser.place)
+    names = (CSV_FUNCTION_COLUMNS[function] for function in parser.csv_functions)
     passed = tuple(ProjectionItem(Variable(name), name, False) for name in names)
     return replace(projection, items=projection.items + passed)
 

@@ -31,38 +31,43 @@ _CALLS = {_NODE: ("node", 2, 4), _RELATIONSHIP: ("rel", 5, 6)}
 
 def read_merge(call: s.CallProcedure) -> s.CallProcedure | s.Merge:
     """Rewrite a call of a merge procedure to MERGE if possible. Any other call stays a call."""
-    kind = _MEMGRAPH.get(call.name, call.name)
-    if kind not in _CALLS:
+    procedure = _MEMGRAPH.get(call.name, call.name)
+    if procedure not in _CALLS:
         return call
-    column, least, most = _CALLS[kind]
+    column, least, most = _CALLS[procedure]
     arguments = call.arguments or ()
     yields = call.yields or ()
-    identity = arguments[1 if kind == _NODE else 2] if least <= len(arguments) <= most else None
-    plain = len(yields) < 2 and all(name == column for name, _ in yields) and call.where is None
-    if not isinstance(identity, s.MapLiteral) or not plain or call.all_columns:
-        return replace(call, name=kind)
+    identity = (
+        arguments[1 if procedure == _NODE else 2] if least <= len(arguments) <= most else None
+    )
+    has_simple_yield = (
+        len(yields) < 2 and all(name == column for name, _ in yields) and call.where is None
+    )
+    if not isinstance(identity, s.MapLiteral) or not has_simple_yield or call.all_columns:
+        return replace(call, name=procedure)
     properties = identity if identity.items else None
     # Without YIELD, use a generated variable name that cannot clash with the client's.
     variable = yields[0][1] if yields else f"@merged {call.position}"
-    if kind == _NODE:
+    if procedure == _NODE:
         if properties is None:
-            return replace(call, name=kind)
+            return replace(call, name=procedure)
         labels = arguments[0]
         if not isinstance(labels, s.ListLiteral):  # treat null as an empty list of labels
             labels = s.FunctionCall("coalesce", (labels, s.ListLiteral(())))
         names = s.DynamicLabels(labels)
         pattern = s.PathPattern(None, (s.NodePattern(variable, (), properties, names),), ())
-        maps = arguments[2:]
+        update_maps = arguments[2:]
     else:
         nodes = [each.name for each in (arguments[0], arguments[4]) if isinstance(each, s.Variable)]
         if len(nodes) < 2:
-            return replace(call, name=kind)
+            return replace(call, name=procedure)
         ends = tuple(s.NodePattern(name, (), None) for name in nodes)
         types = s.DynamicLabels(arguments[1])
         step = s.RelationshipPattern(variable, (), s.Direction.OUT, properties, None, types)
         pattern = s.PathPattern(None, ends, (step,))
-        maps = (arguments[3], *arguments[5:])
-    created, matched = (_set(variable, maps[place : place + 1]) for place in (0, 1))
+        update_maps = (arguments[3], *arguments[5:])
+    # The first map is onCreate, and the second onMatch. A call may leave them out.
+    created, matched = (_set_items(variable, update_maps[place : place + 1]) for place in (0, 1))
     return s.Merge(pattern, created, matched, position=call.position)
 
 
@@ -92,7 +97,7 @@ def _with_values[Part: (s.NodePattern, s.RelationshipPattern | s.QuantifiedPath)
     return replace(part, properties=substitute(part.properties, values))
 
 
-def _set(variable: str, properties: tuple[s.Expression, ...]) -> tuple[s.SetItem, ...]:
+def _set_items(variable: str, properties: tuple[s.Expression, ...]) -> tuple[s.SetItem, ...]:
     """Build ``SET variable += map`` for the maps passed to a merge procedure. Null sets nothing."""
     none = s.MapLiteral(())
     return tuple(

@@ -101,7 +101,7 @@ def read_search(parser: Parser, match: Match) -> tuple[Clause | None, Clause]:
         _check_alone(parser, match, variable, entity, at)
     elif not (parser.accept_word("AMONG") and parser.accept_word("MATCHES")):
         parser.fail("IN", "AMONG MATCHES")
-    name, arguments = _brackets(parser, variable, entity, is_among)
+    name, arguments = _read_search_body(parser, variable, entity, is_among)
     yields = [(entity, variable)]
     score = None
     if parser.accept_word("SCORE"):
@@ -118,7 +118,7 @@ def read_search(parser: Parser, match: Match) -> tuple[Clause | None, Clause]:
         return call, match
     # The subquery returns only the hit and its score, since the parser does not know which other
     # variables are new. With AMONG MATCHES, the OPTIONAL MATCH stays to bind those variables.
-    found = _optional(call, match, distinct=is_among)
+    found = _as_optional_subquery(call, match, distinct=is_among)
     return (found, match) if is_among else (None, found)
 
 
@@ -142,8 +142,9 @@ def read_search_after(parser: Parser, clauses: list[Clause]) -> tuple[Clause | N
 def among_distinct_rows(clauses: list[Clause], call: Clause) -> list[Clause]:
     """Rewrite a search among the values of a preceding WITH DISTINCT to a list of clauses.
 
-    The search runs once for each combination of the other columns of the WITH. If ``call`` is not
-    this kind of search, the result is ``[call]``.
+    After ``WITH DISTINCT m, x``, these are ``WITH x, collect(m) AS candidates``, the call, and
+    ``WITH x, m, score``. So the search runs once for each combination of the other columns. If
+    ``call`` is not this kind of search, the result is ``[call]``.
     """
     columns = _distinct_columns(clauses)
     match call:
@@ -155,12 +156,12 @@ def among_distinct_rows(clauses: list[Clause], call: Clause) -> list[Clause]:
     others = tuple(ProjectionItem(Variable(n), n, False) for n in columns if n != variable)
     collected = ProjectionItem(FunctionCall("collect", (Variable(variable),)), _CANDIDATES, True)
     body = SingleQuery((Unwind(Variable(_CANDIDATES), variable), *query.parts[0].clauses))
-    found = [ProjectionItem(Variable(n), n, False) for n in (variable, *dict(score).values())]
+    hit_columns = [ProjectionItem(Variable(n), n, False) for n in (variable, *dict(score).values())]
     before, after = (
         With(
             Projection((*others, *more), False, False, (), None, None), None, position=call.position
         )
-        for more in ([collected], found)
+        for more in ([collected], hit_columns)
     )
     return [
         before,
@@ -212,12 +213,12 @@ def _check_alone(parser: Parser, match: Match, variable: str, entity: str, at: i
         )
 
 
-def _brackets(
+def _read_search_body(
     parser: Parser, variable: str, entity: str, is_among: bool
 ) -> tuple[str, tuple[Expression, ...]]:
     """Parse the parenthesized part of a SEARCH. Return the procedure to call and its arguments."""
     parser.expect("(")
-    sources = parser.list_of(lambda: _source(parser))
+    sources = parser.list_of(lambda: _read_searched_index(parser))
     name, form, query, analyzer = sources[0]
     is_ranked = is_among or len(sources) > 1 or form == "text"
     if (is_ranked or form != "vector") and parser.kinds[parser.at] == "WHERE":
@@ -225,7 +226,11 @@ def _brackets(
             "This SEARCH does not support WHERE inside its brackets. Put the condition in the "
             f"WHERE of MATCH, which SEARCH {variable} AMONG MATCHES (...) applies before its LIMIT"
         )
-    tests = tuple(_tests(parser, variable, parser.expression())) if parser.accept("WHERE") else ()
+    tests = (
+        tuple(_filter_conditions(parser, variable, parser.expression()))
+        if parser.accept("WHERE")
+        else ()
+    )
     has_skip = parser.accept_any("SKIP") or parser.accept_any("OFFSET")
     skip = parser.expression() if has_skip else Literal(0)
     parser.expect("LIMIT")
@@ -242,7 +247,8 @@ def _brackets(
     return called, (name, query, MapLiteral(options))
 
 
-def _source(parser: Parser) -> _SearchedIndex:
+def _read_searched_index(parser: Parser) -> _SearchedIndex:
+    """Parse ``VECTOR INDEX name FOR query`` or ``FULLTEXT INDEX name FOR query``."""
     form = "lucene" if parser.accept_word("FULLTEXT") else "vector"
     if form == "vector" and not parser.accept_word("VECTOR"):
         parser.fail("VECTOR INDEX", "FULLTEXT INDEX")
@@ -284,37 +290,37 @@ def _candidates(
     return CollectSubquery(Query((body,), ()), position=match.position)
 
 
-def _tests(parser: Parser, variable: str, where: Expression) -> Iterator[Expression]:
+def _filter_conditions(parser: Parser, variable: str, where: Expression) -> Iterator[Expression]:
     """Yield a list ``[key, operator, value]`` for each comparison in the WHERE of a SEARCH."""
     if isinstance(where, Binary) and where.operator == "AND":
-        yield from _tests(parser, variable, where.left)
-        yield from _tests(parser, variable, where.right)
+        yield from _filter_conditions(parser, variable, where.left)
+        yield from _filter_conditions(parser, variable, where.right)
         return
     if isinstance(where, Comparison):
         pairs = zip(where.operands, where.operators, where.operands[1:], strict=False)
         for left, operator, right in pairs:
-            yield from _tests(parser, variable, Binary(operator, left, right))
+            yield from _filter_conditions(parser, variable, Binary(operator, left, right))
         return
     key: str | None = None
     operator = ""
     value: Expression = Literal(None)
     if isinstance(where, Property):
-        key = _key(variable, where)
+        key = _property_key(variable, where)
         operator = "="
         value = Literal(True)
     elif isinstance(where, Unary) and where.operator == "NOT":
-        key = _key(variable, where.operand)
+        key = _property_key(variable, where.operand)
         operator = "="
         value = Literal(False)
     elif isinstance(where, IsNull):
-        key = _key(variable, where.operand)
+        key = _property_key(variable, where.operand)
         operator = "IS NOT NULL" if where.negated else "IS NULL"
     elif isinstance(where, Binary) and where.operator in ("=", "<", "<=", ">", ">=", "IN"):
-        key = _key(variable, where.left)
+        key = _property_key(variable, where.left)
         operator = where.operator
         value = where.right
         if key is None and operator != "IN":
-            key = _key(variable, where.right)
+            key = _property_key(variable, where.right)
             value = where.left
             operator = MIRRORED_OPERATORS[operator]
     if key is None:
@@ -326,13 +332,13 @@ def _tests(parser: Parser, variable: str, where: Expression) -> Iterator[Express
     yield ListLiteral((Literal(key), Literal(operator), value))
 
 
-def _key(variable: str, expression: Expression) -> str | None:
+def _property_key(variable: str, expression: Expression) -> str | None:
     if isinstance(expression, Property) and expression.subject == Variable(variable):
         return expression.key
     return None
 
 
-def _optional(call: CallProcedure, match: Match, *, distinct: bool) -> CallSubquery:
+def _as_optional_subquery(call: CallProcedure, match: Match, *, distinct: bool) -> CallSubquery:
     """Rewrite OPTIONAL MATCH ... SEARCH to a subquery that returns nulls if it finds nothing."""
     items = tuple(
         ProjectionItem(Variable(name), name, True, position=match.position)

@@ -12,6 +12,10 @@
 
 Each part of a UNION after NEXT gets all input rows; a branch of WHEN runs for one row at a time.
 The predicates of WHEN are evaluated before any branch runs, so no branch sees what another one did.
+
+The parser calls ``before_next`` and ``as_clauses`` for the two sides of a NEXT, and
+``conditional_query`` for WHEN. ``given`` are always the columns that the previous query passes in,
+and ``position`` is the text offset that errors in generated clauses point to.
 """
 
 from collections.abc import Sequence
@@ -56,7 +60,7 @@ def as_clauses(query: s.Query, given: Sequence[str], position: int) -> tuple[s.C
         return query.parts[0].clauses
     parts = [_aliased(part) for part in with_named_columns(query, given).parts]
     if not given:
-        return _called(replace(query, parts=tuple(parts)), position)
+        return _as_subquery(replace(query, parts=tuple(parts)), position)
     # Collect the input rows into one list, which each part of the UNION unwinds again.
     row = s.ListLiteral(tuple(s.Variable(name, position=position) for name in given))
     table_variable = s.Variable(_TABLE.format(position))
@@ -69,7 +73,7 @@ def as_clauses(query: s.Query, given: Sequence[str], position: int) -> tuple[s.C
         s.With(_projection(columns, position), None, REPLACING, position=position),
     )
     union = replace(query, parts=tuple(s.SingleQuery(unpacked + part.clauses) for part in parts))
-    return (s.With(table, None, position=position), *_called(union, position))
+    return (s.With(table, None, position=position), *_as_subquery(union, position))
 
 
 def _aliased(part: s.SingleQuery) -> s.SingleQuery:
@@ -83,7 +87,7 @@ def _aliased(part: s.SingleQuery) -> s.SingleQuery:
     )
 
 
-def chosen(
+def conditional_query(
     predicates: list[s.Expression], branches: list[s.Query], given: Sequence[str], position: int
 ) -> s.Query:
     """Rewrite a conditional query to run the first branch whose predicate is true.
@@ -102,11 +106,11 @@ def chosen(
         # An aggregation returns a row even for empty input. So a branch that aggregates becomes a
         # subquery, which runs only for the rows that pass the guard.
         needs_subquery = len(query.parts) > 1 or _aggregates(query.parts[0])
-        inner = _called(query, position) if needs_subquery else query.parts[0].clauses
+        inner = _as_subquery(query, position) if needs_subquery else query.parts[0].clauses
         parts.append(s.SingleQuery((guard, *inner)))
     union = s.Query(tuple(parts), (True,) * (len(parts) - 1))
     start = s.With(_star(item), None, position=position)
-    return s.Query((s.SingleQuery((start, *_called(union, position))),), ())
+    return s.Query((s.SingleQuery((start, *_as_subquery(union, position))),), ())
 
 
 def _aggregates(part: s.SingleQuery) -> bool:
@@ -119,10 +123,10 @@ def part_of(query: s.Query, given: Sequence[str], position: int) -> s.SingleQuer
     """Turn a query into one part of a UNION. A query with its own UNION becomes a subquery."""
     if len(query.parts) == 1:
         return query.parts[0]
-    return s.SingleQuery(_called(with_named_columns(query, given), position))
+    return s.SingleQuery(_as_subquery(with_named_columns(query, given), position))
 
 
-def _called(query: s.Query, position: int) -> tuple[s.Clause, ...]:
+def _as_subquery(query: s.Query, position: int) -> tuple[s.Clause, ...]:
     """Wrap a query in ``CALL (*) { query }``, followed by a RETURN of its columns, if any.
 
     Inside, the columns are renamed, since their names may clash with outer variables.
@@ -130,14 +134,14 @@ def _called(query: s.Query, position: int) -> tuple[s.Clause, ...]:
     last = query.parts[0].clauses[-1]
     if not isinstance(last, s.Return):
         return (s.CallSubquery(query, (), True, position=position),)
-    inner = replace(query, parts=tuple(map(_own, query.parts)))
+    inner = replace(query, parts=tuple(map(_with_private_columns, query.parts)))
     names = [item.name for item in last.projection.items]
     columns = [(s.Variable(f" {name}", position=position), name) for name in names]
     ending = s.Return(_projection(columns, position), position=position)
     return (s.CallSubquery(inner, (), True, position=position), ending)
 
 
-def _own(part: s.SingleQuery) -> s.SingleQuery:
+def _with_private_columns(part: s.SingleQuery) -> s.SingleQuery:
     """Prefix a UNION part's column names with a space, so they cannot clash with variables."""
     *clauses, last = part.clauses
     if not isinstance(last, s.Return):

@@ -22,6 +22,10 @@
     ERASE DELETED DATA [FROM database]
 
 A position is a timestamp or a bookmark, as a string or a parameter, or the number of a bookmark.
+
+A function that takes a ``reader`` (``reader.py``) parses what follows the keywords of one ``Form``,
+and returns the *action* that the gateway will run. The table at the end pairs keywords with these
+functions.
 """
 
 from typing import Final
@@ -33,22 +37,23 @@ _WITH_OTHERS: Final = "INCLUDING OTHER CLIENTS"
 _SECONDS: Final = {"SECOND": 1, "MINUTE": 60, "HOUR": 3_600, "DAY": 86_400}
 
 
-def _parent(reader: CommandReader, keyword: str = "FROM") -> c.Text | None:
+def _optional_database(reader: CommandReader, keyword: str = "FROM") -> c.Text | None:
+    """Parse ``FROM name``, or a name after another keyword, if that keyword is next."""
     return reader.dashed_name() if reader.accept(keyword) else None
 
 
-def _name(reader: CommandReader, condition: str) -> tuple[c.Text, c.Text | None, bool]:
+def _branch_name(reader: CommandReader, condition: str) -> tuple[c.Text, c.Text | None, bool]:
     """Parse a branch name. Return it, its parent, and whether ``condition`` was present.
 
     ``condition`` is a phrase such as IF EXISTS, and may come before or after the parent.
     """
     name = reader.dashed_name()
     has_condition = reader.accept(condition)
-    return name, _parent(reader), has_condition or reader.accept(condition)
+    return name, _optional_database(reader), has_condition or reader.accept(condition)
 
 
 def _create(reader: CommandReader) -> c.Action:
-    name, parent, if_not_exists = _name(reader, "IF NOT EXISTS")
+    name, parent, if_not_exists = _branch_name(reader, "IF NOT EXISTS")
     replaces = reader.replaces(if_not_exists)
     as_of = reader.state() if reader.accept("AS OF") else None
     if not reader.accept("EXPIRES IN"):
@@ -60,19 +65,20 @@ def _create(reader: CommandReader) -> c.Action:
 
 def _merge(reader: CommandReader) -> c.Action:
     name = reader.dashed_name()
-    parent = _parent(reader, "INTO")
+    parent = _optional_database(reader, "INTO")
     state = reader.text() if reader.accept("AT STATE") else None
-    return c.MergeBranch(name, parent, _winner(reader), state)
+    return c.MergeBranch(name, parent, _conflict_winner(reader), state)
 
 
 def _update(reader: CommandReader) -> c.Action:
     name = reader.dashed_name()
-    parent = _parent(reader)
+    parent = _optional_database(reader)
     state = reader.text() if reader.accept("AT STATE") else None
-    return c.UpdateBranch(name, parent, _winner(reader), state)
+    return c.UpdateBranch(name, parent, _conflict_winner(reader), state)
 
 
-def _winner(reader: CommandReader, sides: tuple[str, str] = ("BRANCH", "PARENT")) -> str:
+def _conflict_winner(reader: CommandReader, sides: tuple[str, str] = ("BRANCH", "PARENT")) -> str:
+    """Parse an optional ON CONFLICT KEEP, and return the side in lower case, or ""."""
     if not reader.accept("ON CONFLICT"):
         return ""
     reader.expect("KEEP")
@@ -85,20 +91,20 @@ def _reset_database(reader: CommandReader) -> c.Action:
     return c.ResetDatabase(name, reader.state())
 
 
-def _range(reader: CommandReader) -> tuple[c.Text, c.Text, c.Text, c.Text | None]:
+def _revert_range(reader: CommandReader) -> tuple[c.Text, c.Text, c.Text, c.Text | None]:
     """Parse a database, two of its states, and the branch that may follow."""
     name = reader.dashed_name()
     reader.expect("BETWEEN")
     before = reader.state()
     reader.expect("AND")
-    return name, before, reader.state(), _parent(reader, "IN BRANCH")
+    return name, before, reader.state(), _optional_database(reader, "IN BRANCH")
 
 
 def _revert(reader: CommandReader) -> c.Action:
-    commits = _range(reader)
+    commits = _revert_range(reader)
     with_others = reader.accept(_WITH_OTHERS)
     state = reader.text() if reader.accept("AT STATE") else None
-    keep = _winner(reader, ("PRESENT", "PAST"))
+    keep = _conflict_winner(reader, ("PRESENT", "PAST"))
     return c.RevertDatabase(*commits, with_others or reader.accept(_WITH_OTHERS), state, keep)
 
 
@@ -120,12 +126,12 @@ BRANCH_FORMS: Final = (
     Form("CREATE OR REPLACE BRANCH", _create, _CREATE),
     Form(
         "RESET BRANCH",
-        lambda reader: c.ResetBranch(reader.dashed_name(), _parent(reader)),
+        lambda reader: c.ResetBranch(reader.dashed_name(), _optional_database(reader)),
         "RESET BRANCH name [FROM database]",
     ),
     Form(
         "DROP BRANCH",
-        lambda reader: c.DropBranch(*_name(reader, "IF EXISTS")),
+        lambda reader: c.DropBranch(*_branch_name(reader, "IF EXISTS")),
         "DROP BRANCH name [IF EXISTS] [FROM database]",
     ),
     Form(
@@ -141,22 +147,22 @@ BRANCH_FORMS: Final = (
     ),
     Form(
         "SHOW BRANCH STATUS",
-        lambda reader: c.ShowBranchStatus(reader.dashed_name(), _parent(reader)),
+        lambda reader: c.ShowBranchStatus(reader.dashed_name(), _optional_database(reader)),
         "SHOW BRANCH STATUS name [FROM database] [YIELD ...]",
     ),
     Form(
         "SHOW BRANCH CONFLICTS",
-        lambda reader: c.ShowBranchConflicts(reader.dashed_name(), _parent(reader)),
+        lambda reader: c.ShowBranchConflicts(reader.dashed_name(), _optional_database(reader)),
         "SHOW BRANCH CONFLICTS name [FROM database] [YIELD ...]",
     ),
     Form(
         "SHOW BRANCHES",
-        lambda reader: c.ShowBranches(_parent(reader)),
+        lambda reader: c.ShowBranches(_optional_database(reader)),
         "SHOW BRANCHES [FROM database] [YIELD ...]",
     ),
     Form(
         "SHOW PAST",
-        lambda reader: c.ShowPast(_parent(reader, "OF")),
+        lambda reader: c.ShowPast(_optional_database(reader, "OF")),
         "SHOW PAST [OF database] [YIELD ...]",
     ),
     Form("RESET DATABASE", _reset_database, "RESET DATABASE name TO '2026-12-26T14:05:00Z'"),
@@ -168,7 +174,7 @@ BRANCH_FORMS: Final = (
     ),
     Form(
         "SHOW REVERT CONFLICTS",
-        lambda reader: c.ShowRevertConflicts(*_range(reader)),
+        lambda reader: c.ShowRevertConflicts(*_revert_range(reader)),
         "SHOW REVERT CONFLICTS name BETWEEN $before AND $after [IN BRANCH name] [YIELD ...]",
     ),
     Form("ERASE PAST", _erase, "ERASE PAST OF database"),

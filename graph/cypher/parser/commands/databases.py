@@ -23,6 +23,10 @@
 
 A change of a database may end with ``WAIT [n [SECONDS]]`` or ``NOWAIT``.
 ``actors/database/statements/restore_statements.py`` has the parameters of BACKUP and RESTORE.
+
+A function that takes a ``reader`` (``reader.py``) parses what follows the keywords of one ``Form``,
+and returns the *action* that the gateway will run. The table at the end pairs keywords with these
+functions.
 """
 
 from typing import Final
@@ -33,6 +37,7 @@ from rayft.graph.cypher.parser.commands.reader import CommandReader, Form
 from rayft.graph.cypher.syntax import Parameter
 from rayft.graph.cypher.syntax import commands as c
 
+# The names that SHOW DEFAULT and SHOW HOME DATABASE select. "" means the user's home database.
 _SHOWN_NAMES: Final = {"DEFAULT": ("neo4j",), "HOME": ("",)}
 
 
@@ -212,6 +217,7 @@ def _show_aliases(reader: CommandReader) -> c.Action:
 
 
 def _restore(reader: CommandReader) -> c.Action:
+    """Refuse RESTORE DATABASE without a step. The forms with a step are longer, and so win."""
     reader.error("RESTORE DATABASE needs the name of a step")
 
 

@@ -2,6 +2,9 @@
 
 A command that requests behaviour which Rayft always has is accepted, and does nothing. The other
 commands are refused with advice on what to use instead, rather than with a generic syntax error.
+
+``FOREIGN_FORMS`` lists them by their leading keywords, in which ``A|B`` is a choice and ``[A]`` is
+optional. ``grammar.py`` chooses the longest match.
 """
 
 from typing import Final, NoReturn
@@ -15,6 +18,7 @@ _UNSUPPORTED: Final = "Neo.ClientError.Statement.UnsupportedAdministrationComman
 
 
 def _accepted(keywords: str, *columns: str, rows: tuple[tuple[str, ...], ...] = ()) -> Form:
+    """Define a command that does nothing, and returns these columns and rows."""
     return Form(keywords, lambda _: NoEffect(columns, rows))
 
 
@@ -30,7 +34,8 @@ def _refused(advice: str, *keywords: str, code: str = _ARGUMENT_ERROR) -> list[F
     return [Form(each, refuse, secret=True) for each in keywords]
 
 
-def _spelled(ours: str, *keywords: str) -> list[Form]:
+def _refused_in_favour_of(ours: str, *keywords: str) -> list[Form]:
+    """Define commands that fail with the advice to write Rayft's statement ``ours`` instead."""
     return _refused(
         f"This statement is not supported. Write: {ours}.", *keywords, code=_SYNTAX_ERROR
     )
@@ -82,10 +87,10 @@ FOREIGN_FORMS: Final = (
     _accepted("SHOW STREAMS", *_STREAM_COLUMNS),
     _accepted("SHOW ENUMS", "Enum Name", "Enum Values"),
     _accepted("SHOW BUILD INFO", "build info", "value", rows=(("build_type", "Release"),)),
-    *_spelled("SHOW SERVERS", "SHOW REPLICATION|REPLICAS|INSTANCE|COORDINATOR"),
-    *_spelled("ADD SERVER 4 AT '10.0.0.4:7001'", "REGISTER REPLICA", "ENABLE SERVER"),
-    *_spelled("REMOVE SERVER 2", "DROP REPLICA|SERVER"),
-    *_spelled("SET SERVER 2 TO LEADER", "SET REPLICATION", "DEMOTE INSTANCE"),
+    *_refused_in_favour_of("SHOW SERVERS", "SHOW REPLICATION|REPLICAS|INSTANCE|COORDINATOR"),
+    *_refused_in_favour_of("ADD SERVER 4 AT '10.0.0.4:7001'", "REGISTER REPLICA", "ENABLE SERVER"),
+    *_refused_in_favour_of("REMOVE SERVER 2", "DROP REPLICA|SERVER"),
+    *_refused_in_favour_of("SET SERVER 2 TO LEADER", "SET REPLICATION", "DEMOTE INSTANCE"),
     Form(
         "STORAGE MODE IN_MEMORY_ANALYTICAL|ON_DISK_TRANSACTIONAL",
         lambda _: NoEffect(
@@ -93,7 +98,7 @@ FOREIGN_FORMS: Final = (
             "and is on disk before it is acknowledged. Load large files with rayft import."
         ),
     ),
-    *_spelled("STORAGE MODE IN_MEMORY_TRANSACTIONAL", "STORAGE MODE"),
+    *_refused_in_favour_of("STORAGE MODE IN_MEMORY_TRANSACTIONAL", "STORAGE MODE"),
     *_refused(
         "Data directories are not copied while servers run. Write a backup with rayft backup "
         "FILE, and read it with rayft restore FILE.",
@@ -147,9 +152,11 @@ FOREIGN_FORMS: Final = (
         "SET GLOBAL|SESSION|NEXT TRANSACTION",
     ),
     *_refused("Write PROFILE before a query to see what it does.", "SET SESSION TRACE"),
-    *_spelled("SHOW STORAGE INFO", "SHOW MEMORY INFO", "SHOW STORAGE INFO ON DATABASE"),
-    *_spelled("SHOW TRANSACTIONS", "SHOW RUNNING|COMMITTING|ABORTING"),
-    *_spelled("SHOW PROCEDURES", "SHOW QUERY CALLABLE MAPPINGS"),
+    *_refused_in_favour_of(
+        "SHOW STORAGE INFO", "SHOW MEMORY INFO", "SHOW STORAGE INFO ON DATABASE"
+    ),
+    *_refused_in_favour_of("SHOW TRANSACTIONS", "SHOW RUNNING|COMMITTING|ABORTING"),
+    *_refused_in_favour_of("SHOW PROCEDURES", "SHOW QUERY CALLABLE MAPPINGS"),
     *_refused(
         "The server stores no parameters. Send them with each statement.",
         "SET|UNSET [GLOBAL] PARAMETER",

@@ -1,5 +1,9 @@
 """The table of all commands. The parser chooses the longest matching sequence of keywords.
 
+A *command* is an administrative statement, such as CREATE USER, which the gateway (the process that
+talks to clients) executes itself. The other modules of this folder define a ``Form`` for each: its
+leading keywords, and a function that parses the rest. ``read_command`` finds and runs that form.
+
 ``opening`` reads only the first words of a text, so a gateway can tell a command from a query
 without parsing the query.
 """
@@ -55,7 +59,7 @@ _FIRST_WORDS: Final = frozenset(words[0] for words in _FORMS)
 _WORDS_MAX: Final = 10
 
 
-def _keywords(words: Sequence[str]) -> Keywords:
+def _command_keywords(words: Sequence[str]) -> Keywords:
     """Return the longest prefix of ``words`` that names a command, or () if there is none."""
     for count in range(len(words), 0, -1):
         keywords = tuple(words[:count])
@@ -72,20 +76,20 @@ def read_command(parser: Parser, mode: Mode) -> Command | None:
     tokens = parser.tokens
     while parser.accept(";"):
         read_use(parser)
-        parser.partial = not parser.after_use
+        parser.has_part_without_use = not parser.after_use
     if word_at(tokens, parser.at) not in _FIRST_WORDS:
         parser.at = begin
         return None
-    keywords = _keywords([word_at(tokens, parser.at + n) for n in range(_WORDS_MAX)])
-    command = _read(parser, keywords, mode) if keywords else None
+    keywords = _command_keywords([word_at(tokens, parser.at + n) for n in range(_WORDS_MAX)])
+    command = _read_form(parser, keywords, mode) if keywords else None
     if command is None:
         parser.at = begin
     return command
 
 
-def _read(parser: Parser, keywords: Keywords, mode: Mode) -> Command | None:
+def _read_form(parser: Parser, keywords: Keywords, mode: Mode) -> Command | None:
     form = _FORMS[keywords]
-    assert form is not None, "_keywords gives only those of a form"
+    assert form is not None, "_command_keywords gives only those of a form"
     parser.at += len(keywords)
     reader = CommandReader(parser, form, keywords)
     if mode is not Mode.RUN and keywords[0] not in ("SHOW", "TERMINATE"):
@@ -100,7 +104,7 @@ def _read(parser: Parser, keywords: Keywords, mode: Mode) -> Command | None:
             return None
         reader.fail("the end of the command")
     text = parser.tokens.text
-    return Command(action, reader.name, text, selection, mode, parser.asked, form.secret)
+    return Command(action, reader.name, text, selection, mode, parser.cypher_version, form.secret)
 
 
 class Opening(NamedTuple):
@@ -117,12 +121,12 @@ class Opening(NamedTuple):
     @property
     def command(self) -> str:
         """The name of the command that these words begin; empty if they begin none."""
-        return " ".join(_keywords(self.words))
+        return " ".join(_command_keywords(self.words))
 
     @property
     def secret(self) -> bool:
         """Whether the statement may hold a password, even if it is malformed."""
-        form = _FORMS.get(_keywords(self.words))
+        form = _FORMS.get(_command_keywords(self.words))
         return form is not None and form.secret
 
     @property
@@ -139,14 +143,14 @@ class Opening(NamedTuple):
 
 def opening(text: str) -> Opening:
     """Read only the first words of a statement, without tokenizing the rest of the text."""
-    found = _opening(text)
+    found = _read_opening(text)
     if found.words[-1:] == ("\\",):  # a letter may be written as \u0041
-        return _opening(with_escapes_read(text[:TEXT_CHARS_MAX]))
+        return _read_opening(with_escapes_read(text[:TEXT_CHARS_MAX]))
     return found
 
 
-def _opening(text: str) -> Opening:
-    tokens = _tokens(text)
+def _read_opening(text: str) -> Opening:
+    tokens = _leading_tokens(text)
     words = list(islice(tokens, 3))
     explained = False
     version = ""
@@ -170,7 +174,7 @@ def _prefix_length(words: Sequence[str]) -> int:
     return 3 if second == "=" and words[-1] != "\\" else 0  # an option: runtime=slotted
 
 
-def _tokens(text: str) -> Iterator[str]:
+def _leading_tokens(text: str) -> Iterator[str]:
     """Yield the leading tokens in upper case, ending with the first symbol other than ``. = ;``."""
     for match in TOKEN_PATTERN.finditer(text, 0, TEXT_CHARS_MAX):
         group = match.lastgroup

@@ -13,6 +13,11 @@
 
 ``x`` is a user or a role, and USER or ROLE may stand before it. What these privileges allow is in
 ``actors/database/auth/memgraph_privileges.py``.
+
+``roles.py`` first tries ``read_memgraph_privileges`` for each GRANT, DENY and REVOKE. In Memgraph,
+a *privilege* allows a kind of clause or command, such as MATCH or AUTH. A *permission* allows an
+operation on the entities of some labels or types, such as READ. Both are returned in the field
+``keys`` of a ``ChangePrivileges``.
 """
 
 from typing import Final
@@ -36,7 +41,7 @@ FREE_MEMORY TRIGGER CONFIG AUTH STREAM MODULE_READ MODULE_WRITE WEBSOCKET TRANSA
 STORAGE_MODE MULTI_DATABASE_EDIT MULTI_DATABASE_USE COORDINATOR PROFILE_RESTRICTION
 PARALLEL_EXECUTION
 """
-_CLAUSES: Final = tuple(_WORDS.split())
+_PRIVILEGES: Final = tuple(_WORDS.split())
 _PERMISSIONS: Final = ("CREATE", "READ", "UPDATE", "DELETE")
 # Before Memgraph 3.7, each permission level included the lower levels.
 _LEVELS: Final = {"READ": ("READ",), "UPDATE": ("READ", "UPDATE"), "CREATE_DELETE": _PERMISSIONS}
@@ -55,24 +60,27 @@ def read_memgraph_privileges(reader: CommandReader, verb: str) -> Action | None:
     if reader.accept("IMPERSONATE_USER"):
         unsupported("IMPERSONATE_USER", f"Write {verb} IMPERSONATE (user, ...) ON DBMS")
     change = ChangePrivileges(verb, PrivilegeAction.MEMGRAPH, of_memgraph=True)
+    # GRANT DATABASE d is Memgraph's, but GRANT DATABASE MANAGEMENT ON is Neo4j's.
     if reader.next_is("DATABASE") and not reader.accept("DATABASE MANAGEMENT ON"):
         reader.expect("DATABASE")
         databases = reader.list_or_all(reader.dashed_name)
-        return _to(
+        return _with_grantees(
             reader, structs.replace(change, action=PrivilegeAction.ACCESS, databases=databases)
         )
     reader.parser.at = begin
     if verb == "REVOKE" and reader.next_is(*_OLDER_PLACES):
         return _on_elements(reader, change, _PERMISSIONS, reader.expect(*_OLDER_PLACES))
-    words = _words(reader)
-    if reader.next_is("TO", "FROM") and words and set(words) <= set(_CLAUSES):
-        if verb == "DENY" and words is not _CLAUSES:
+    words = _read_privilege_words(reader)
+    if reader.next_is("TO", "FROM") and words and set(words) <= set(_PRIVILEGES):
+        # The very tuple ``_PRIVILEGES`` means that the statement said ALL PRIVILEGES.
+        if verb == "DENY" and words is not _PRIVILEGES:
             for word in words:
                 if word in NEVER_DENIED:
                     unsupported(f"DENY {word}", NEVER_DENIED[word])
-        return _to(reader, structs.replace(change, keys=words))
+        return _with_grantees(reader, structs.replace(change, keys=words))
     if reader.accept("ON") and (place := next(filter(reader.accept, _PLACES), "")):
         return _on_elements(reader, change, words, place)
+    # No form has matched. Refuse what is clearly Memgraph's, and leave the rest to Neo4j's grammar.
     while not reader.at_end():
         if reader.accept("ON NODES CONTAINING LABELS") or reader.accept("ON EDGES OF TYPE"):
             unsupported(
@@ -84,13 +92,13 @@ def read_memgraph_privileges(reader: CommandReader, verb: str) -> Action | None:
     return None
 
 
-def _words(reader: CommandReader) -> tuple[str, ...]:
+def _read_privilege_words(reader: CommandReader) -> tuple[str, ...]:
     """Parse a list of Memgraph's privileges or permissions."""
     if reader.accept("ALL PRIVILEGES"):
-        return _CLAUSES
+        return _PRIVILEGES
     if reader.accept("*"):
         return _PERMISSIONS
-    known = (*_CLAUSES, *_LEVELS, "NOTHING")
+    known = (*_PRIVILEGES, *_LEVELS, "NOTHING")
     words: list[str] = []
     while (not words or reader.accept(",")) and reader.next_is(*known):
         words.append(reader.expect(*known))
@@ -100,6 +108,7 @@ def _words(reader: CommandReader) -> tuple[str, ...]:
 def _on_elements(
     reader: CommandReader, change: ChangePrivileges, words: tuple[str, ...], place: str
 ) -> Action:
+    """Parse the labels or types after ``place``, such as EDGES OF TYPE, and then the grantees."""
     names = reader.list_or_all(lambda: _label(reader))
     change = structs.replace(change, elements=(_PLACES[place],), names=names, keys=words)
     if len(set(names)) > 1 and place not in _OLDER_PLACES:
@@ -123,7 +132,7 @@ def _on_elements(
     if reader.accept("MATCHING EXACTLY"):
         unsupported("MATCHING EXACTLY", "Grant one label, and GRANT NOTHING on the others")
     reader.accept("MATCHING ANY")
-    return _to(reader, change)
+    return _with_grantees(reader, change)
 
 
 def _label(reader: CommandReader) -> str:
@@ -131,16 +140,17 @@ def _label(reader: CommandReader) -> str:
     return reader.parser.any_name("a label or type")
 
 
-def _to(reader: CommandReader, change: ChangePrivileges) -> Action:
+def _with_grantees(reader: CommandReader, change: ChangePrivileges) -> Action:
+    """Parse ``TO names`` or ``FROM names``, and add those users or roles to ``change``."""
     reader.expect("TO", "FROM")
-    kind = _kind(reader)
+    kind = _grantee_kind(reader)
     grantees = reader.list_of(reader.identifier)
     return structs.replace(
         change, grantees=grantees, to_roles=kind != "USER", to_users=kind != "ROLE"
     )
 
 
-def _kind(reader: CommandReader) -> str:
+def _grantee_kind(reader: CommandReader) -> str:
     """Parse USER or ROLE if it stands before a name, and return it."""
     kind = reader.expect("USER", "ROLE") if reader.next_is("USER", "ROLE") else ""
     # No name follows, so the word USER or ROLE was itself the name.
@@ -150,13 +160,13 @@ def _kind(reader: CommandReader) -> str:
     return kind
 
 
-def _name(reader: CommandReader) -> Text:
-    _kind(reader)
+def _grantee_name(reader: CommandReader) -> Text:
+    _grantee_kind(reader)
     return reader.identifier()
 
 
 def _set_roles(reader: CommandReader) -> Action:
-    user = _name(reader)
+    user = _grantee_name(reader)
     roles = tuple[Text, ...]()
     if reader.keywords[0] == "SET":
         reader.expect("TO")
@@ -170,7 +180,7 @@ def _set_roles(reader: CommandReader) -> Action:
 
 
 def _show_roles(reader: CommandReader) -> Action:
-    user = _name(reader)
+    user = _grantee_name(reader)
     if reader.accept("ON"):  # ignore the database: roles apply to all databases
         reader.accept("DATABASE")
         reader.dashed_name()
@@ -180,7 +190,7 @@ def _show_roles(reader: CommandReader) -> Action:
 def _show_privileges(reader: CommandReader) -> Action:
     if reader.accept("CURRENT USER"):
         unsupported("FOR CURRENT USER", "Write SHOW USER PRIVILEGES")
-    kind = _kind(reader)
+    kind = _grantee_kind(reader)
     name = reader.identifier()
     if reader.accept("ON"):
         unsupported(
@@ -194,6 +204,10 @@ MEMGRAPH_ROLE_FORMS: Final = (
     Form("CLEAR ROLE|ROLES", lambda reader: reader.fail("FOR"), "CLEAR ROLE FOR user"),
     Form("CLEAR ROLE|ROLES FOR", _set_roles, "CLEAR ROLE FOR user"),
     Form("SHOW ROLE|ROLES FOR", _show_roles, "SHOW ROLE FOR user"),
-    Form("SHOW USERS FOR", lambda r: ShowMembers(_name(r), of_role=True), "SHOW USERS FOR role"),
+    Form(
+        "SHOW USERS FOR",
+        lambda r: ShowMembers(_grantee_name(r), of_role=True),
+        "SHOW USERS FOR role",
+    ),
     Form("SHOW [DATABASE] PRIVILEGES FOR", _show_privileges, "SHOW PRIVILEGES FOR user_or_role"),
 )

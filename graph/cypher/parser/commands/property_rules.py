@@ -8,6 +8,10 @@
     condition: [NOT] n.key = | <> | < | <= | > | >= value, in either order
              | [NOT] n.key IS [NOT] NULL | [NOT] n.key IN list | [NOT] value IN n.key
              | [NOT] any(x IN list WHERE x IN n.key)
+
+For example, ``GRANT READ {*} ON GRAPH * FOR (n:Doc) WHERE n.level < 3 TO staff`` gives the
+condition ``("level", "<", "3")``, in which the value stays Cypher text. ``value IN n.key`` is
+stored with the operator HAS, and the form with ``any`` with HAS ANY.
 """
 
 from dataclasses import replace
@@ -73,6 +77,8 @@ def read_property_rule(reader: CommandReader, change: ChangePrivileges) -> Chang
 
 
 def _condition(reader: CommandReader, variable: str | None, test: s.Expression) -> WrittenCondition:
+    """Convert a WHERE to a condition on one property of ``variable``, or refuse it."""
+
     def key_of(part: s.Expression) -> str | None:
         if isinstance(part, s.Property) and part.subject == s.Variable(variable or ""):
             return part.key
@@ -94,9 +100,9 @@ def _condition(reader: CommandReader, variable: str | None, test: s.Expression) 
             if key := key_of(right):
                 return WrittenCondition(key, _MIRRORED[operator], _operand(reader, left))
         case s.Quantifier("any", item, source, s.Binary("IN", s.Variable(name), other)):
-            for held, given in ((source, other), (other, source)):
-                if name == item != variable and (key := key_of(held)):
-                    return WrittenCondition(key, "HAS ANY", _operand(reader, given))
+            for property_side, value_side in ((source, other), (other, source)):
+                if name == item != variable and (key := key_of(property_side)):
+                    return WrittenCondition(key, "HAS ANY", _operand(reader, value_side))
     return _refuse(reader)
 
 
@@ -108,6 +114,7 @@ def _refuse(reader: CommandReader) -> NoReturn:
 
 
 def _operand(reader: CommandReader, value: s.Expression) -> str:
+    """Convert the value of a condition to Cypher text: a constant, username() or roles()."""
     match value:
         case s.FunctionCall("username" | "roles" as name, ()):
             return f"{name}()"

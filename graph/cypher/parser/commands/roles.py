@@ -11,6 +11,12 @@
 ``syntax/privileges.py`` lists the privileges. Names of roles, users and databases may be
 parameters. ``memgraph_roles.py`` has Memgraph's forms, and ``property_rules.py`` has property-based
 privileges (``FOR pattern``).
+
+A function that takes a ``reader`` (``reader.py``) parses what follows the keywords of one ``Form``,
+and returns the *action* that the gateway will run. The table at the end pairs keywords with these
+functions. A privilege is parsed in steps, each of which adds fields to a ``ChangePrivileges``: the
+words (``READ``), the *qualifier* (``{name}``), the *scope* (``ON GRAPH * NODES Person``), and the
+roles.
 """
 
 from typing import Final
@@ -119,15 +125,15 @@ def _privileges(reader: CommandReader) -> Action:
     words = next(filter(reader.accept, _ACTIONS), "")
     if not words:
         reader.fail("ROLE", "a privilege, such as ACCESS, MATCH {*} or WRITE")
-    change = _qualified(reader, ChangePrivileges(verb, _ACTIONS[words][0]))
-    change = _scoped(reader, change, words)
+    change = _read_qualifier(reader, ChangePrivileges(verb, _ACTIONS[words][0]))
+    change = _read_scope(reader, change, words)
     if change.action is PrivilegeAction.MERGE and "DENY" in verb:
         unsupported("DENY MERGE", "Deny CREATE or SET PROPERTY")
     reader.expect("FROM" if verb.startswith("REVOKE") else "TO")
     return structs.replace(change, grantees=reader.list_of(reader.identifier))
 
 
-def _qualified(reader: CommandReader, change: ChangePrivileges) -> ChangePrivileges:
+def _read_qualifier(reader: CommandReader, change: ChangePrivileges) -> ChangePrivileges:
     """Parse a privilege's qualifier before ON: property keys, labels, users or name patterns."""
     match DEFINITIONS[change.action].qualifier:
         case Qualifier.KEYS:
@@ -144,7 +150,7 @@ def _qualified(reader: CommandReader, change: ChangePrivileges) -> ChangePrivile
     return change
 
 
-def _scoped(reader: CommandReader, change: ChangePrivileges, words: str) -> ChangePrivileges:
+def _read_scope(reader: CommandReader, change: ChangePrivileges, words: str) -> ChangePrivileges:
     """Parse ON and the scope, which decides which privilege ``words`` (such as ALL) means."""
     reader.expect("ON")
     if reader.next_is("CIDR"):

@@ -19,6 +19,10 @@
 
 Memgraph's spellings stand on the right. The number at the end of an instance's name is the server's
 id. Its address is ``coordinator_server`` of the configuration, or else ``management_server``.
+
+A function that takes a ``reader`` (``reader.py``) parses what follows the keywords of one ``Form``,
+and returns the *action* that the gateway will run. The table at the end pairs keywords with these
+functions.
 """
 
 from collections.abc import Callable

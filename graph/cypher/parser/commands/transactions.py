@@ -9,6 +9,10 @@
 
 SHOW and TERMINATE may follow one another if each has YIELD, and see what the earlier ones yielded:
 ``SHOW TRANSACTIONS YIELD transactionId AS t WHERE ... TERMINATE TRANSACTIONS t YIELD message``.
+
+A function that takes a ``reader`` (``reader.py``) parses what follows the keywords of one ``Form``,
+and returns the *action* that the gateway will run. The table at the end pairs keywords with these
+functions.
 """
 
 from typing import Final
@@ -17,19 +21,20 @@ from rayft.graph.cypher.parser.commands.reader import CommandReader, Form
 from rayft.graph.cypher.syntax import Variable
 from rayft.graph.cypher.syntax import commands as c
 
-_STEPS: Final = [
+_STEP_KEYWORDS: Final = [
     f"{verb} {noun}" for verb in ("SHOW", "TERMINATE") for noun in ("TRANSACTIONS", "TRANSACTION")
 ]
 
 
-def _steps(reader: CommandReader) -> c.Action | None:
+def _read_steps(reader: CommandReader) -> c.Action | None:
+    """Parse one or more SHOW or TERMINATE TRANSACTIONS, each of which is a *step*."""
     steps: list[c.TransactionStep] = []
     keywords: str | None = reader.name
     while keywords is not None:
         ids = _ids(reader)
         selection = reader.selection("transactions")
         steps.append(c.TransactionStep(keywords.startswith("TERMINATE"), ids, selection))
-        keywords = next(filter(reader.accept, _STEPS), None)
+        keywords = next(filter(reader.accept, _STEP_KEYWORDS), None)
     selections = [step.selection for step in steps]
     if len(steps) > 1 and not all(
         each and (each.yields or each.all_columns) for each in selections
@@ -65,8 +70,8 @@ def _outcome(reader: CommandReader) -> c.Action:
 
 
 TRANSACTION_FORMS: Final = (
-    Form("SHOW TRANSACTION|TRANSACTIONS", _steps, "SHOW TRANSACTIONS ['id', ...] [YIELD ...]"),
-    Form("TERMINATE TRANSACTION|TRANSACTIONS", _steps, "TERMINATE TRANSACTIONS 'id', ..."),
+    Form("SHOW TRANSACTION|TRANSACTIONS", _read_steps, "SHOW TRANSACTIONS ['id', ...] [YIELD ...]"),
+    Form("TERMINATE TRANSACTION|TRANSACTIONS", _read_steps, "TERMINATE TRANSACTIONS 'id', ..."),
     Form(
         "SHOW TRANSACTION OUTCOME",
         _outcome,

@@ -22,6 +22,10 @@
 
 Names and passwords may be parameters. All these forms are secret: no error quotes the text.
 ``roles.py`` has the forms about roles and privileges.
+
+A function that takes a ``reader`` (``reader.py``) parses what follows the keywords of one ``Form``,
+and returns the *action* that the gateway will run. The table at the end pairs keywords with these
+functions.
 """
 
 import re

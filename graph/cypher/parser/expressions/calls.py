@@ -1,12 +1,18 @@
-"""Parses function calls, including those with special argument syntax, such as ``trim``."""
+"""Parses function calls, including those with special argument syntax, such as ``trim``.
+
+``parser`` is the cursor over the tokens (``parser/base.py``). ``at`` is the index of the next
+token, and ``kinds[at]`` its kind. ``accept`` consumes a token if it matches, and ``expect`` insists
+on it. ``climb(1)`` parses a whole nested expression. ``deeper`` adds to the nesting depth, which is
+limited, and the caller subtracts the same amount when it is done.
+"""
 
 from typing import TYPE_CHECKING, Final
 
-from rayft.graph.cypher.parser.clauses.load import PLACE_FUNCTIONS, place_in_file
-from rayft.graph.cypher.parser.dialect import call_meaning
+from rayft.graph.cypher.parser.clauses.load import CSV_FUNCTION_COLUMNS, csv_function_value
+from rayft.graph.cypher.parser.dialect import memgraph_call
 from rayft.graph.cypher.parser.expressions.comprehensions import (
     all_reduce,
-    gathered,
+    rewritten_aggregate,
 )
 from rayft.graph.cypher.parser.expressions.operators import NORMAL_FORMS
 from rayft.graph.cypher.parser.lexer import (
@@ -39,21 +45,22 @@ _LAST_WORDS: Final = {
     "vector_norm": NORMS,
 }
 # Functions that accept more types under ``CYPHER 25``: see ``functions/hidden.py``.
-_WIDER: Final = frozenset({"tostring", "tostringlist", "tostringornull"})
+_WIDER_IN_CYPHER_25: Final = frozenset({"tostring", "tostringlist", "tostringornull"})
 
 
 def read_call(parser: ExpressionParser) -> Expression:
+    """Parse ``name(arguments)``. Some calls are rewritten to other expressions or functions."""
     position = parser.starts[parser.at]
     parts = parser.list_of(lambda: parser.any_name("a function name"), ".")
     name = ".".join(parts).lower()
     parser.expect("(")
     # A user-defined function never gets the special syntax of a built-in with the same name.
-    word = "" if name in parser.own_functions else name
-    if word == "trim" and parser.kinds[parser.at] != ")":
+    builtin_name = "" if name in parser.own_functions else name
+    if builtin_name == "trim" and parser.kinds[parser.at] != ")":
         return _trim(parser, position)
-    if word == "allreduce":
+    if builtin_name == "allreduce":
         return all_reduce(parser, position)
-    if word == "property_exists":
+    if builtin_name == "property_exists":
         return _property_exists(parser, position)
     distinct = parser.distinct()
     if not distinct and parser.kinds[parser.at] == "ALL" and parser.begins_operand(parser.at + 1):
@@ -64,23 +71,24 @@ def read_call(parser: ExpressionParser) -> Expression:
     if not parser.accept(")"):
         arguments.append(parser.climb(1))
         while parser.accept(","):
-            arguments.append(_last_word(parser, word) or parser.climb(1))
+            arguments.append(_last_word(parser, builtin_name) or parser.climb(1))
         if not parser.accept(")"):
-            if word == "cast":
+            if builtin_name == "cast":
                 parser.error(f"There is no CAST: {CAST}")
             parser.fail("','", "')'")
-    wider = parser.asked == "25" and word in _WIDER
+    wider = parser.cypher_version == "25" and builtin_name in _WIDER_IN_CYPHER_25
     name = "@" + name if wider else parser.own_functions.get(name, name)
-    if word == "uuid" and not arguments:
+    if builtin_name == "uuid" and not arguments:
         name = "uuid.random"
-    if word in PLACE_FUNCTIONS and not arguments:
-        return place_in_file(parser, name, position)
-    found = gathered(word, arguments, distinct)
+    if builtin_name in CSV_FUNCTION_COLUMNS and not arguments:
+        return csv_function_value(parser, name, position)
+    rewritten = rewritten_aggregate(builtin_name, arguments, distinct)
     call = FunctionCall(name, tuple(arguments), distinct, position=position)
-    return found or (call_meaning(call) if parser.memgraph else call)
+    return rewritten or (memgraph_call(call) if parser.memgraph else call)
 
 
 def read_count(parser: ExpressionParser) -> Expression:
+    """Parse ``count(*)``, or else an ordinary call of ``count``."""
     at = parser.at
     if parser.kinds[at + 2] != "*":
         return read_call(parser)

@@ -9,6 +9,11 @@ Two of Memgraph's aggregating functions are rewritten to ``collect``::
 
     collect(key, value)                          a map of all pairs
     project(path), project(nodes, edges)         the nodes and relationships of all, each once
+
+``parser`` is the cursor over the tokens (``parser/base.py``). ``at`` is the index of the next
+token, and ``kinds[at]`` its kind. ``accept`` consumes a token if it matches, and ``expect`` insists
+on it. ``climb(1)`` parses a whole nested expression. ``deeper`` adds to the nesting depth, which is
+limited, and the caller subtracts the same amount when it is done.
 """
 
 from dataclasses import replace
@@ -40,19 +45,20 @@ def map_comprehension(parser: ExpressionParser) -> s.Expression:
     ``@map`` converts to a map.
     """
     opens = parser.at
-    entries = parser.kinds[opens + 2] == ":"
+    is_over_map = parser.kinds[opens + 2] == ":"
     position = parser.starts[opens]
     parser.at = opens + 1
     parser.deeper(3)
-    key_name = parser.name("a variable") if entries else None
-    parser.at += entries
+    key_name = parser.name("a variable") if is_over_map else None
+    parser.at += is_over_map
     variable, source = parser.binding()
-    predicate = parser.part("WHERE", opens)
+    predicate = parser.comprehension_part("WHERE", opens)
     parser.expect("|")
     key, value = _entry(parser)
     parser.expect("}")
     parser.depth -= 3
     item: s.Expression = s.ListLiteral((key, value))
+    # Iterate over the map's [key, value] pairs, and read the two variables from each pair.
     if key_name is not None:
         pair = s.Variable(REDUCED_PAIR)
         parts: dict[s.Expression, s.Expression] = {
@@ -72,10 +78,10 @@ def _entry(parser: ExpressionParser) -> tuple[s.Expression, s.Expression]:
     at = parser.at
     while parser.kinds[at] not in (":", "}", "EOF"):
         at = parser.brackets.close.get(at, at) + 1
-    before = parser.colon
-    parser.colon = at
+    before = parser.entry_colon
+    parser.entry_colon = at
     key = parser.climb(1)
-    parser.colon = before
+    parser.entry_colon = before
     parser.expect(":")
     return key, parser.climb(1)
 
@@ -86,7 +92,7 @@ def all_reduce(parser: ExpressionParser, position: int) -> s.Expression:
     It becomes a ``reduce`` over pairs: the accumulator, and whether the predicate has held so far.
     """
     parser.deeper(4)
-    read = read_reduction(parser, position)
+    reduction = read_reduction(parser, position)
     parser.expect(",")
     predicate = parser.climb(1)
     parser.expect(")")
@@ -94,18 +100,27 @@ def all_reduce(parser: ExpressionParser, position: int) -> s.Expression:
     pair = s.Variable(REDUCED_PAIR)
     first = s.Literal(0)
     second = s.Literal(1)
-    accumulator = read.accumulator
-    step = substitute(read.body, {s.Variable(accumulator): s.Index(pair, first)})
-    held = s.Binary("AND", s.Index(pair, second), predicate, position=position)
+    accumulator = reduction.accumulator
+    # The new pair is ``[a IN [step] | [a, pair[1] AND p]][0]``. The comprehension only binds the
+    # accumulator's name to its new value, so that the predicate can read it.
+    step = substitute(reduction.body, {s.Variable(accumulator): s.Index(pair, first)})
+    still_holds = s.Binary("AND", s.Index(pair, second), predicate, position=position)
     pairs = s.ListComprehension(
-        accumulator, s.ListLiteral((step,)), None, s.ListLiteral((s.Variable(accumulator), held))
+        accumulator,
+        s.ListLiteral((step,)),
+        None,
+        s.ListLiteral((s.Variable(accumulator), still_holds)),
     )
-    start = s.ListLiteral((read.initial, s.Literal(True)))
-    reduced = replace(read, accumulator=REDUCED_PAIR, initial=start, body=s.Index(pairs, first))
+    start = s.ListLiteral((reduction.initial, s.Literal(True)))
+    reduced = replace(
+        reduction, accumulator=REDUCED_PAIR, initial=start, body=s.Index(pairs, first)
+    )
     return s.Index(reduced, second, position=position)
 
 
-def gathered(name: str, arguments: list[s.Expression], distinct: bool) -> s.Expression | None:
+def rewritten_aggregate(
+    name: str, arguments: list[s.Expression], distinct: bool
+) -> s.Expression | None:
     """Rewrite ``collect(key, value)`` or ``project(...)``; None for any other call."""
     if not (name == "project" and arguments) and not (name == "collect" and len(arguments) == 2):
         return None

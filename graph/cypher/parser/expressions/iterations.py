@@ -2,6 +2,11 @@
 
 Each binds a variable to every item of a list, or to every match of a pattern. ``operands.py`` calls
 these functions.
+
+``parser`` is the cursor over the tokens (``parser/base.py``). ``at`` is the index of the next
+token, and ``kinds[at]`` its kind. ``accept`` consumes a token if it matches, and ``expect`` insists
+on it. ``climb(1)`` parses a whole nested expression. ``deeper`` adds to the nesting depth, which is
+limited, and the caller subtracts the same amount when it is done.
 """
 
 from typing import TYPE_CHECKING
@@ -19,13 +24,14 @@ if TYPE_CHECKING:
 
 
 def read_list_comprehension(parser: ExpressionParser) -> Expression:
+    """Parse ``[x IN list WHERE predicate | projection]``, whose last two parts are optional."""
     at = parser.at
     position = parser.starts[at]
     parser.at += 1
     parser.deeper()
     variable, source = parser.binding()
-    predicate = parser.part("WHERE", at)
-    projection = parser.part("|", at)
+    predicate = parser.comprehension_part("WHERE", at)
+    projection = parser.comprehension_part("|", at)
     if not parser.accept("]"):
         parser.fail("']'") if projection else parser.fail("'|'", "']'")
     parser.depth -= 1
@@ -33,13 +39,14 @@ def read_list_comprehension(parser: ExpressionParser) -> Expression:
 
 
 def read_pattern_comprehension(parser: ExpressionParser) -> Expression:
+    """Parse ``[(a)-->(b) WHERE predicate | projection]``, whose WHERE is optional."""
     at = parser.at
     position = parser.starts[at]
     parser.at += 1
     parser.deeper()
     path = parser.path()
-    predicate = parser.part("WHERE", at)
-    projection = parser.part("|", at)
+    predicate = parser.comprehension_part("WHERE", at)
+    projection = parser.comprehension_part("|", at)
     if projection is None:
         if predicate is not None:
             parser.fail("'|'")
@@ -50,6 +57,7 @@ def read_pattern_comprehension(parser: ExpressionParser) -> Expression:
 
 
 def read_quantifier(parser: ExpressionParser) -> Expression:
+    """Parse ``all(x IN list WHERE predicate)``, or the same with any, none or single."""
     at = parser.at
     parser.at += 1
     parser.expect("(")
@@ -65,6 +73,7 @@ def read_quantifier(parser: ExpressionParser) -> Expression:
 
 
 def read_reduce(parser: ExpressionParser) -> Expression:
+    """Parse ``reduce(accumulator = initial, x IN list | step)``."""
     position = parser.starts[parser.at]
     parser.at += 2
     parser.deeper()
@@ -91,8 +100,8 @@ def read_extract_or_filter(parser: ExpressionParser) -> Expression:
     parser.at += 2
     parser.deeper()
     variable, source = parser.binding()
-    predicate = parser.part("WHERE", at + 1)
-    projection = parser.part("|", at + 1)
+    predicate = parser.comprehension_part("WHERE", at + 1)
+    projection = parser.comprehension_part("|", at + 1)
     parser.expect(")")
     parser.depth -= 1
     return ListComprehension(variable, source, predicate, projection, position=parser.starts[at])

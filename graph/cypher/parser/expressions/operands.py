@@ -3,6 +3,11 @@
 Two dispatch tables at the end select an operand's parsing function. One is keyed by the first
 token. The other is keyed by the names of calls with special syntax, such as
 ``any(x IN list WHERE ...)``.
+
+The entry point is ``operand``, which ``operators.py`` calls. An *atom* is an operand without its
+signs and postfix operators: ``n`` in ``-n.list[0]``. The class inherits the token cursor
+(``parser/base.py``): ``at`` is the index of the next token, and ``kinds[at]`` its kind.
+``climb(1)`` parses a whole nested expression.
 """
 
 from abc import abstractmethod
@@ -53,9 +58,9 @@ class ExpressionParser(OperatorParser):
     """Parses expressions. The subclass ``Parser`` parses the clauses of their subqueries."""
 
     # The version of Cypher that the text asks for, if it does.
-    asked = ""
+    cypher_version = ""
     # Which of ``linenumber()`` and ``file()`` an earlier LOAD CSV provides here.
-    place: tuple[str, ...] = ()
+    csv_functions: tuple[str, ...] = ()
 
     @abstractmethod
     def query(self) -> s.Query:
@@ -73,7 +78,7 @@ class ExpressionParser(OperatorParser):
                 # The sign belongs to the number, or -9223372036854775808 could not be written.
                 break
             signs.append(at)
-            self._wrapped(len(signs))
+            self._count_operator(len(signs))
             at += 1
             kind = follows
         self.at = at
@@ -88,17 +93,20 @@ class ExpressionParser(OperatorParser):
             expression = self.atom_reader()()
         kind = kinds[self.at]
         if kind == "." or kind == "[" or kind == ":":
-            expression = self._attached(expression)
+            expression = self._postfix_operators(expression)
         for sign in reversed(signs):
             expression = s.Unary(kinds[sign], expression, position=self.starts[sign])
         return expression
 
     def _variable(self, at: int) -> s.Expression:
+        """Build the variable at token ``at``, or the number that INF, INFINITY or NAN means."""
         name = self.values[at]
         position = self.starts[at]
         number = NUMBER_NAMES.get(name.upper())
-        hides = name in self.number_names and (self.asked != "25" or self.kinds[at + 1] == "{")
-        if number is None or hides or self.tokens.text[position] == "`":
+        is_declared = name in self.number_names and (
+            self.cypher_version != "25" or self.kinds[at + 1] == "{"
+        )
+        if number is None or is_declared or self.tokens.text[position] == "`":
             return s.Variable(name, position=position)
         return s.Literal(number, position=position)
 
@@ -129,6 +137,11 @@ class ExpressionParser(OperatorParser):
         return s.Literal(-value if negative else value, position=self.starts[begin])
 
     def atom_reader(self) -> Callable[[], s.Expression]:
+        """Choose the function that parses the next atom, if that does not begin with a name.
+
+        The caller calls the function, so that this method's stack frame does not add to the
+        nesting.
+        """
         kind = self.kinds[self.at]
         if kind in RESERVED and self.names_variable(self.at):
             return self._map_projection if self.kinds[self.at + 1] == "{" else self._keyword
@@ -150,6 +163,7 @@ class ExpressionParser(OperatorParser):
         return self.kinds[at + 1] in _AFTER_VARIABLE
 
     def named_atom_reader(self) -> Callable[[], s.Expression]:
+        """Like ``atom_reader``, for a name that a call's ``(`` or a ``{`` follows."""
         at = self.at
         kinds = self.kinds
         if kinds[at + 1] == "{":
@@ -160,6 +174,8 @@ class ExpressionParser(OperatorParser):
             return self._map_projection
         special = _SPECIAL_CALLS.get(kinds[at])
         if special is not None and kinds[at + 1] == "(":
+            # ``any(x IN ...`` and ``reduce(a = ...`` bind a variable. Other uses are ordinary
+            # calls.
             binds = kinds[at + 2] in ANY_NAMES and kinds[at + 3 : at + 4] in (["IN"], ["="])
             if binds or kinds[at] in ("SHORTESTPATH", "ALLSHORTESTPATHS") or kinds[at + 2] == "*":
                 return MethodType(special, self)
@@ -223,20 +239,28 @@ class ExpressionParser(OperatorParser):
         return s.MapLiteral(tuple(items), position=position)
 
     def _list(self) -> s.Expression:
+        """Parse a list literal, a list comprehension or a pattern comprehension."""
         at = self.at
         kinds = self.kinds
         follows = kinds[at + 1]
-        named = follows in ANY_NAMES and (follows not in CONSTANTS or at in self.brackets.bar)
-        if named and kinds[at + 2] == "IN" and at not in self.brackets.has_comma:
+        # ``[x IN list ...]`` is a comprehension, but ``[x IN list, y]`` is a list of two values.
+        starts_with_name = follows in ANY_NAMES and (
+            follows not in CONSTANTS or at in self.brackets.bar
+        )
+        if starts_with_name and kinds[at + 2] == "IN" and at not in self.brackets.has_comma:
             return read_list_comprehension(self)
-        named = named and kinds[at + 2] == "="
-        opens = at + 3 if named else at + 1
-        searched = named and kinds[opens] in ("SHORTESTPATH", "ALLSHORTESTPATHS")
+        # A pattern comprehension has a bar, and its pattern may follow a path variable: ``[p = ``.
+        names_path = starts_with_name and kinds[at + 2] == "="
+        pattern_start = at + 3 if names_path else at + 1
+        is_shortest_path = names_path and kinds[pattern_start] in (
+            "SHORTESTPATH",
+            "ALLSHORTESTPATHS",
+        )
         if (
-            (named or follows == "(")
-            and (searched or kinds[opens] == "(")
+            (names_path or follows == "(")
+            and (is_shortest_path or kinds[pattern_start] == "(")
             and at in self.brackets.bar
-            and (searched or self.pattern_follows(opens))
+            and (is_shortest_path or self.pattern_follows(pattern_start))
         ):
             return read_pattern_comprehension(self)
         self.at = at + 1
@@ -249,6 +273,7 @@ class ExpressionParser(OperatorParser):
         return s.ListLiteral(tuple(items), position=self.starts[at])
 
     def _map_projection(self) -> s.Expression:
+        """Parse ``n {.name, .*, key: value, variable}``."""
         subject = s.Variable(self.values[self.at], position=self.starts[self.at])
         self.at += 2
         items: list[tuple[str, s.Expression | None]] = []
@@ -291,7 +316,7 @@ class ExpressionParser(OperatorParser):
         self.expect("IN")
         return variable, self.climb(1)
 
-    def part(self, word: str, opens: int) -> s.Expression | None:
+    def comprehension_part(self, word: str, opens: int) -> s.Expression | None:
         """Parse a comprehension's optional part that begins with ``word``: WHERE or ``|``.
 
         ``opens`` is the token index of the comprehension's opening bracket.

@@ -10,6 +10,10 @@ operand and then every operator that binds at least as tightly as ``level``; one
 family of operators. AND, OR and XOR are associative even with nulls, so a long chain of them
 becomes a balanced tree: a filter of ten thousand alternatives is legal, and shallow. Arithmetic is
 not associative (``1 + 2 + 'a'``), so a long sum is one node with many operands.
+
+Levels count from 1 for OR, so ``climb(1)`` parses a whole expression. The class inherits the token
+cursor (``parser/base.py``): ``at`` is the index of the next token, and ``kinds[at]`` its kind.
+Besides parsing, it bounds the height of the tree, because later stages walk it recursively.
 """
 
 from abc import abstractmethod
@@ -17,7 +21,7 @@ from typing import Any, Final
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.parser.base import DEPTH_MAX
-from rayft.graph.cypher.parser.dialect import as_target, ordered_operands, property_meaning
+from rayft.graph.cypher.parser.dialect import as_target, memgraph_property, ordered_operands
 from rayft.graph.cypher.parser.expressions.chronological import chronological_relation
 from rayft.graph.cypher.parser.lexer import (
     ANY_NAMES,
@@ -50,14 +54,15 @@ _LEFT_DEEP_TERMS: Final = 16  # tuning only; tests vary it from 2 to 4
 class OperatorParser(PatternParser):
     """Parses operators. The subclass ``ExpressionParser`` parses their operands."""
 
-    # ``wraps`` counts the tree levels that operators have added to the current expression, and
-    # ``deepest`` is its greatest nesting depth. Their sum is an upper bound of the tree's height.
-    wraps = 0
+    # ``operator_levels`` counts the tree levels that operators have added to the current
+    # expression, and ``deepest`` is its greatest nesting depth. Their sum is an upper bound of the
+    # tree's height.
+    operator_levels = 0
     deepest = 0
     # The token of the colon between key and value in a map comprehension.
-    colon = -1
+    entry_colon = -1
     # The nesting depth of the current clause, which may stand inside another clause.
-    floor = 0
+    clause_depth = 0
 
     @abstractmethod
     def operand(self) -> s.Expression:
@@ -68,22 +73,23 @@ class OperatorParser(PatternParser):
 
         :raises CypherSyntaxError: there is none, or its tree is higher than ``DEPTH_MAX``.
         """
-        if self.depth > self.floor:
+        # Inside another expression, the outermost one checks the height of the whole tree.
+        if self.depth > self.clause_depth:
             return self.climb(_OR)
-        self.wraps = self.deepest = 0
+        self.operator_levels = self.deepest = 0
         begin = self.starts[self.at]
-        return self._measured(self.climb(_OR), begin)
+        return self._checked_height(self.climb(_OR), begin)
 
     def target(self) -> s.Expression:
         """Parse the target of a SET or REMOVE item, such as ``n.key``."""
-        self.wraps = self.deepest = 0
+        self.operator_levels = self.deepest = 0
         begin = self.starts[self.at]
-        target = self._measured(self.operand(), begin)
+        target = self._checked_height(self.operand(), begin)
         return as_target(target) if self.memgraph else target
 
-    def _measured(self, expression: s.Expression, begin: int) -> s.Expression:
+    def _checked_height(self, expression: s.Expression, begin: int) -> s.Expression:
         # Compute the tree's exact height only if its cheap upper bound exceeds the limit.
-        if self.wraps + self.deepest > DEPTH_MAX and height(expression) > DEPTH_MAX:
+        if self.operator_levels + self.deepest > DEPTH_MAX and height(expression) > DEPTH_MAX:
             self.too_deep(begin)
         return expression
 
@@ -114,12 +120,12 @@ class OperatorParser(PatternParser):
         self.depth = depth - 1
         return left
 
-    def _wrapped(self, links: int = 1) -> None:
+    def _count_operator(self, links: int = 1) -> None:
         """Record that an operator adds a level to the tree, and refuse a chain that is too long.
 
         ``links`` is the number of operators in the current chain so far.
         """
-        self.wraps += 1
+        self.operator_levels += 1
         if links > DEPTH_MAX:
             self.too_deep(self.starts[self.at])
 
@@ -128,18 +134,19 @@ class OperatorParser(PatternParser):
         while self.kinds[self.at] == "NOT" and not self.names_variable(self.at):
             places.append(self.starts[self.at])
             self.at += 1
-            self._wrapped(len(places))
+            self._count_operator(len(places))
         operand = self.climb(_COMPARISON)
         for position in reversed(places):
             operand = s.Unary("NOT", operand, position=position)
         return operand
 
     def _logical(self, left: s.Expression, level: int) -> s.Expression:
+        """Parse a chain of one operator, AND, OR or XOR, whose first term is ``left``."""
         operator = self.kinds[self.at]
         terms = [left]
         while self.accept(operator):
             terms.append(self.climb(level + 1))
-        self.wraps += min(len(terms), _LEFT_DEEP_TERMS + len(terms).bit_length())
+        self.operator_levels += min(len(terms), _LEFT_DEEP_TERMS + len(terms).bit_length())
         if len(terms) > _LEFT_DEEP_TERMS:
             return balanced(operator, terms)
         for right in terms[1:]:
@@ -147,6 +154,7 @@ class OperatorParser(PatternParser):
         return left
 
     def _comparison(self, left: s.Expression) -> s.Expression:
+        """Parse a comparison, or a chain such as ``a < b <= c``, that starts with ``left``."""
         kinds = self.kinds
         operands = [left]
         operators: list[str] = []
@@ -155,20 +163,21 @@ class OperatorParser(PatternParser):
             operators.append("<>" if operator == "!=" else operator)
             self.at += 1
             operands.append(self.climb(_PREDICATE))
-        self._wrapped()
+        self._count_operator()
         if self.memgraph:
-            self._wrapped()
+            self._count_operator()
             operands = ordered_operands(operands, operators)
         if len(operators) == 1:
             return s.Binary(operators[0], operands[0], operands[1], position=left.position)
         return s.Comparison(tuple(operands), tuple(operators), position=left.position)
 
     def _predicate(self, left: s.Expression) -> s.Expression:
+        """Parse operators such as IN, STARTS WITH and IS NULL that follow ``left``."""
         kinds = self.kinds
         links = 0
         while _LEVELS.get(kinds[self.at]) == _PREDICATE:
             links += 1
-            self._wrapped(links)
+            self._count_operator(links)
             operator = kinds[self.at]
             self.at += 1
             if operator == "IS":
@@ -193,10 +202,10 @@ class OperatorParser(PatternParser):
         ):
             return s.IsTyped(left, read_type(self), negated, position=left.position)
         form = self.values[self.at].upper()
-        named = form in NORMAL_FORMS and self.values[self.at + 1].upper() == "NORMALIZED"
-        self.at += named
+        names_form = form in NORMAL_FORMS and self.values[self.at + 1].upper() == "NORMALIZED"
+        self.at += names_form
         if self.accept_word("NORMALIZED"):
-            form = form if named else NORMAL_FORMS[0]
+            form = form if names_form else NORMAL_FORMS[0]
             return s.IsNormalized(left, form, negated, position=left.position)
         if relation := chronological_relation(self):
             operands = (left, self.climb(_ADDITIVE), s.Literal(relation))
@@ -226,14 +235,15 @@ class OperatorParser(PatternParser):
             self.at += 1
             operands.append(self.climb(level + 1))
         if len(operators) > _LEFT_DEEP_TERMS:
-            self.wraps += 1
+            self.operator_levels += 1
             return s.Arithmetic(tuple(operands), tuple(operators), position=left.position)
-        self.wraps += len(operators)
+        self.operator_levels += len(operators)
         for operator, right in zip(operators, operands[1:], strict=True):
             left = s.Binary(operator, left, right, position=left.position)
         return left
 
-    def _attached(self, expression: s.Expression) -> s.Expression:
+    def _postfix_operators(self, expression: s.Expression) -> s.Expression:
+        """Parse any ``.key``, ``[index]`` and ``:Label`` that follow an operand."""
         kinds = self.kinds
         links = 0
         while True:
@@ -243,12 +253,12 @@ class OperatorParser(PatternParser):
                 expression = self._property(expression)
             elif kind == "[":
                 expression = self._subscript(expression)
-            elif kind == ":" and self.at != self.colon:
+            elif kind == ":" and self.at != self.entry_colon:
                 expression = self._labelled(expression)
             else:
                 return expression
             links += 1
-            self._wrapped(links)
+            self._count_operator(links)
 
     def _property(self, subject: s.Expression) -> s.Expression:
         """Parse the property key after a dot. As in Memgraph, it may be a parameter."""
@@ -257,8 +267,8 @@ class OperatorParser(PatternParser):
         read = s.Property(subject, self.any_name("a property key"), position=subject.position)
         if not self.memgraph:
             return read
-        self._wrapped()
-        return property_meaning(read)
+        self._count_operator()
+        return memgraph_property(read)
 
     def _labelled(self, subject: s.Expression) -> s.Expression:
         """Parse the labels in the predicate ``subject:A|B`` or ``subject IS A|B``."""

@@ -1,4 +1,14 @@
-"""Parses the expressions EXISTS, COUNT, COLLECT and ``shortestPath``."""
+"""Parses the expressions EXISTS, COUNT, COLLECT and ``shortestPath``.
+
+``operands.py`` calls the functions ``read_*`` with the cursor on the keyword. The braces may hold a
+query or just patterns. A query that is a single MATCH is reduced to its patterns, so ``EXISTS {
+MATCH (a)-->() }`` gives the same tree as ``EXISTS { (a)-->() }``.
+
+``parser`` is the cursor over the tokens (``parser/base.py``). ``at`` is the index of the next
+token, and ``kinds[at]`` its kind. ``accept`` consumes a token if it matches, and ``expect`` insists
+on it. ``climb(1)`` parses a whole nested expression. ``deeper`` adds to the nesting depth, which is
+limited, and the caller subtracts the same amount when it is done.
+"""
 
 from typing import TYPE_CHECKING, Final
 
@@ -29,6 +39,7 @@ def read_shortest(parser: ExpressionParser) -> s.Expression:
     parser.deeper()
     path = parser.shortest_path(SHORTEST_VALUE, at, shortest)
     parser.depth -= 1
+    # ``shortestPath(pattern)`` becomes ``[p = shortestPath(pattern) | p][0]``.
     value = s.Variable(SHORTEST_VALUE, position=position)
     paths = s.PatternComprehension(path, None, value, position=position)
     if shortest == "all":
@@ -37,6 +48,7 @@ def read_shortest(parser: ExpressionParser) -> s.Expression:
 
 
 def read_exists(parser: ExpressionParser) -> s.Expression:
+    """Parse ``EXISTS { ... }``, ``exists(pattern)`` or ``exists(n.key)``."""
     position = parser.starts[parser.at]
     parser.at += 1
     if parser.kinds[parser.at] == "{":
@@ -78,6 +90,7 @@ def read_collect_subquery(parser: ExpressionParser) -> s.Expression:
 
 
 def begins_clause(parser: ExpressionParser, at: int) -> bool:
+    """Whether token ``at`` begins a clause, rather than a pattern or a map's entry."""
     kind = parser.kinds[at]
     if kind in _CLAUSE_OR_NAME:
         return parser.kinds[at + 1] not in _BEHIND_NAMES
@@ -101,7 +114,7 @@ def _subquery(
             where = match.where
             query = None
     else:
-        patterns = parser.matched()
+        patterns = parser.match_patterns()
         where = parser.climb(1) if parser.accept("WHERE") else None
     if not parser.accept("}"):
         parser.fail("'}'") if where else parser.fail("','", "WHERE", "'}'")
@@ -124,9 +137,16 @@ def _lone_match(query: s.Query) -> s.Match | None:
         last = clauses[1]
         if not isinstance(last, s.Return):
             return None
-        shape = last.projection
-        if shape.distinct or shape.skip is not None or shape.limit is not None or shape.order_by:
+        projection = last.projection
+        if (
+            projection.distinct
+            or projection.skip is not None
+            or projection.limit is not None
+            or projection.order_by
+        ):
             return None
-        if shape.star or not all(isinstance(item.expression, s.Literal) for item in shape.items):
+        if projection.star or not all(
+            isinstance(item.expression, s.Literal) for item in projection.items
+        ):
             return None
     return match

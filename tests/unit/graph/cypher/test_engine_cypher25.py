@@ -336,8 +336,8 @@ def test_a_relationship_twice_finds_nothing_if_a_version_is_chosen(pattern):
 
 def test_each_query_of_a_sequence_is_looked_at_once(monkeypatch):
     seen = []
-    declared = columns._declared
-    monkeypatch.setattr(columns, "_declared", lambda c: seen.append(c) or declared(c))
+    declared = columns._declared_variables
+    monkeypatch.setattr(columns, "_declared_variables", lambda c: seen.append(c) or declared(c))
     parse("UNWIND [1] AS x RETURN x AS y NEXT " * 100 + "RETURN y")
     assert len(seen) == 100
 
