@@ -1,4 +1,11 @@
-"""The base classes of plan nodes, and the leaf at the bottom of every plan."""
+"""The base classes of plan nodes, and the leaf at the bottom of every plan.
+
+A *plan* is an immutable tree that says how a statement will run. The planner builds it, rules
+rewrite it, and the operators or generated code execute it. Rows flow upwards: the plan of ``MATCH
+(n:A) WHERE n.x > 1`` is an ``Argument``, a ``NodeLabelScan`` on it, and a ``Filter`` on that. The
+planner may test a predicate earlier than it is written. That must not raise an error for a row that
+would never have matched, which is what ``Timing`` and ``Remainder`` are for.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +17,7 @@ from functools import cache
 
 from rayft.graph.cypher.syntax.dataclass_fields import StaysLocal
 
+# The prefix of the columns that the planner adds, which no statement can name.
 HIDDEN = "@"
 # The only result column of a plan for a ``Remainder``.
 REMAINDER_RESULT = f"{HIDDEN}remainder"

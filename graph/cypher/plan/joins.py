@@ -1,4 +1,12 @@
-"""The plan nodes that have more than one input."""
+"""The plan nodes that have more than one input.
+
+These classes only describe a join, and ``operators/`` runs it. Each ``Step`` takes rows from its
+``input``. An ``inner`` plan runs on those rows, which its leaf ``Argument`` yields. ``row`` names a
+hidden column that numbers the input rows, so that each result of ``inner`` can be traced to its
+row. For example, ``MATCH (a) OPTIONAL MATCH (a)-->(b)`` is an ``Optional`` whose input scans ``a``,
+and whose inner plan expands to ``b``. ``timing`` says when a predicate's error is raised
+(``base.py``).
+"""
 
 from __future__ import annotations
 

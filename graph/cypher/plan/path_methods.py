@@ -4,6 +4,11 @@ To *list* paths is to enumerate them one by one. A *method* is an algorithm that
 *fold* is a value that is accumulated along a path, such as
 ``reduce(cost = 0, r IN relationships(p) | cost + r.price)``. A *measure* is an output column that
 holds a fold or an aggregate of it, such as the least cost.
+
+These classes only describe a step, and ``operators/`` runs it. For example, ``MATCH p =
+(a)-[*]->(b) RETURN b, min(length(p))`` needs just one number for each ``b``, which a
+``PathSummary`` can give. Each method keeps a plain plan to fall back on. ``EDGE``, ``FROM`` and
+``STEP`` are the hidden columns with one hop's relationship, and its left and right node.
 """
 
 from __future__ import annotations

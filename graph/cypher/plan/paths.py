@@ -1,4 +1,11 @@
-"""The plan nodes for quantified paths, and for selecting among paths."""
+"""The plan nodes for quantified paths, and for selecting among paths.
+
+A *quantified path* repeats a pattern, as ``((x)-[:R]->(y)-[:S]->(z)){1,3}`` does, and becomes a
+``Repeat``. A *selector* such as ``SHORTEST 2`` keeps only some paths, and may become a
+``SelectPaths``. These classes only describe a step, and ``operators/`` runs it. Their string fields
+are names of columns. ``inner`` is a plan that runs on the input rows, which the hidden column
+``row`` numbers. A *trail* is a path that repeats no relationship, and a *walk* may repeat them.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,12 @@
-"""The plan nodes that follow relationships from bound nodes."""
+"""The plan nodes that follow relationships from bound nodes.
+
+These classes only describe a step, and ``operators/`` runs it. Fields such as ``source`` and
+``target`` are names of columns. A node is *bound* if an earlier step has filled its column. So
+``(a)-[r:KNOWS]->(b)`` is an ``Expand`` from "a" that adds the columns "r" and "b". ``STEP``,
+``EDGE`` and ``PREVIOUS`` are the hidden columns in which a predicate on one hop finds the hop's
+node, its relationship, and the relationship before it. A *trail* is a path that repeats no
+relationship, and a *walk* may repeat them.
+"""
 
 from __future__ import annotations
 

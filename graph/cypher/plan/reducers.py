@@ -2,6 +2,11 @@
 
 A reducer follows a chain of the pattern from a node that is known before the scan. It may find too
 many nodes, because the pattern itself stays in the plan. See ``rules/semi_join_reducers.py``.
+
+For example, in a query for the newest posts of one user's friends, an index yields all posts by
+date. A reducer first walks from the user to the friends and on to their posts, so that the scan can
+skip all other posts. These classes only describe that search. ``STEP`` is the hidden column in
+which a predicate finds the node that it tests.
 """
 
 from __future__ import annotations

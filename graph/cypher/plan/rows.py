@@ -1,4 +1,10 @@
-"""The relational plan nodes: filters, projections, aggregation, sorting and limits."""
+"""The relational plan nodes: filters, projections, aggregation, sorting and limits.
+
+These classes only describe a step, and ``operators/`` runs it. Each takes the rows of the plan
+``input`` below it. ``items`` mostly pair a column's name with its expression. Inside a subquery, a
+hidden column says which *outer* row each row belongs to. ``timing`` says when a predicate's error
+is raised (``base.py``).
+"""
 
 from __future__ import annotations
 
@@ -93,7 +99,11 @@ class Top(Step):
 
 @dataclass(frozen=True, slots=True)
 class Shortlist(Step):
-    """May drop rows that ``skip`` + ``limit`` others beat in ``score``, a similarity of vectors."""
+    """Drops rows that cannot be among the best ``skip`` + ``limit`` by ``score``.
+
+    ``score`` is a similarity of vectors. The step may keep more rows, so the exact ranking follows
+    it.
+    """
 
     score: FunctionCall
     limit: Expression

@@ -1,4 +1,11 @@
-"""The scans and index lookups, which find the node or relationship at which a match starts."""
+"""The scans and index lookups, which find the node or relationship at which a match starts.
+
+These classes only describe a step, and ``operators/`` runs it. For each row of its ``input``, a
+step *binds* ``variable``: it adds a column of that name with each entity found. For example,
+``MATCH (u:User {id: $id})`` with an index is ``IndexSeek(input, "u", "User", ("id",), ($id,))``. A
+value such as ``$id`` may fail to evaluate, and ``timing`` says when that error is raised
+(``base.py``).
+"""
 
 from __future__ import annotations
 
@@ -124,11 +131,13 @@ class KeyRange:
 
     @property
     def given(self) -> tuple[Expression, ...]:
+        """The expressions that this range has, in the order that ``shape`` expects."""
         values = (*self.equal, self.low, self.high, self.prefix, self.guard)
         return tuple(value for value in values if value is not None)
 
     @property
     def shape(self) -> RangeShape:
+        """Which parts this range has, without their values."""
         return RangeShape(
             len(self.equal),
             self.low is not None,

@@ -1,4 +1,10 @@
-"""The plan nodes for CALL { } and FOREACH, which run an inner plan for the input rows."""
+"""The plan nodes for CALL { } and FOREACH, which run an inner plan for the input rows.
+
+These classes only describe a step, and ``operators/`` runs it. The leaf of ``inner`` yields the
+rows of the step's ``input``. ``row`` names a hidden column that numbers those rows, so that each
+result can be traced to its row. In ``MATCH (a) CALL (a) { ... RETURN x }``, the input scans ``a``,
+``imports`` has ``a``, and ``names`` has ``x``.
+"""
 
 from __future__ import annotations
 

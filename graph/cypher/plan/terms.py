@@ -50,27 +50,29 @@ def terms_of(pattern: CountedPattern, *, loops: bool = True) -> dict[Term, int] 
     The term for the unmodified pattern comes first. Pass ``loops=False`` if the pattern's types
     have no self-loops. Most terms of a cyclic pattern are then 0, and are left out.
     """
-    places = {name: place for place, name in enumerate(pattern.nodes)}
+    node_positions = {name: place for place, name in enumerate(pattern.nodes)}
     links = pattern.links
-    ends = [(places[link.source], places[link.target]) for link in links]
-    numbers = {link.relationship: number for number, link in enumerate(links)}
+    ends = [(node_positions[link.source], node_positions[link.target]) for link in links]
+    link_positions = {link.relationship: number for number, link in enumerate(links)}
     breaches: list[Callable[[Term], _Signed]] = [
-        partial(_same_node, places[one], places[other]) for one, other in pattern.unequal
+        partial(_same_node, node_positions[one], node_positions[other])
+        for one, other in pattern.unequal
     ]
     for number, link in enumerate(links):
-        others = [numbers[name] for name in link.distinct_from]
+        others = [link_positions[name] for name in link.distinct_from]
         breaches += [partial(_same_link, links, ends, number, other) for other in others]
-    absent = [number for number, link in enumerate(links) if link.role == "none"]
-    breaches += [partial(_present, links, ends, number) for number in absent]
-    required = [ends[number] for number in range(len(links)) if number not in absent]
-    terms = {Term(tuple(range(len(places))), tuple(range(len(links)))): 1}
+    forbidden = [number for number, link in enumerate(links) if link.role == "none"]
+    breaches += [partial(_with_forbidden_link, links, ends, number) for number in forbidden]
+    required_ends = [ends[number] for number in range(len(links)) if number not in forbidden]
+    terms = {Term(tuple(range(len(node_positions))), tuple(range(len(links)))): 1}
     # Enforce one condition at a time, by subtracting from each term the matches that violate it.
     for breach in breaches:
         next_terms = defaultdict(int, terms)
         for term, coefficient in terms.items():
             for breached, sign in breach(term):
                 nodes = breached.nodes
-                if loops or breached == term or all(nodes[a] != nodes[b] for a, b in required):
+                # Without self-loops, a term that merges both ends of a link has no match.
+                if loops or breached == term or all(nodes[a] != nodes[b] for a, b in required_ends):
                     next_terms[breached] -= sign * coefficient
         terms = {term: coefficient for term, coefficient in next_terms.items() if coefficient}
         if len(terms) > _TERMS_MAX:
@@ -84,7 +86,7 @@ def common_types(links: Sequence[Link]) -> tuple[str, ...] | None:
     return tuple(sorted(set.intersection(*named))) if named else None
 
 
-def _united(firsts: tuple[int, ...], *pairs: tuple[int, int]) -> tuple[int, ...]:
+def _merge_classes(firsts: tuple[int, ...], *pairs: tuple[int, int]) -> tuple[int, ...]:
     """Merge the classes of each pair of positions, as in union-find.
 
     ``firsts`` maps each position to the first one of its class. For example, merging the pair ``(1,
@@ -97,10 +99,10 @@ def _united(firsts: tuple[int, ...], *pairs: tuple[int, int]) -> tuple[int, ...]
 
 
 def _same_node(one: int, other: int, term: Term) -> _Signed:
-    yield term._replace(nodes=_united(term.nodes, (one, other))), 1
+    yield term._replace(nodes=_merge_classes(term.nodes, (one, other))), 1
 
 
-def _present(
+def _with_forbidden_link(
     links: Sequence[Link], ends: Sequence[tuple[int, int]], number: int, term: Term
 ) -> _Signed:
     """Yield the term with the forbidden link ``number`` added, unless another link implies it."""
@@ -129,15 +131,16 @@ def _same_link(
     if term.links[one] == term.links[other]:
         yield term, 1
         return
-    united = _united(term.links, (one, other))
+    united = _merge_classes(term.links, (one, other))
     members = [number for number, first in enumerate(united) if first == united[one]]
     if common_types([links[number] for number in members]) == ():
         return  # no relationship has a type that all of these links allow
     (a, b), (c, d) = ends[one], ends[other]
+    # The ends coincide in the same order, or crosswise, or (for a self-loop) in both ways.
     straight = ((a, c), (b, d))
     crossed = ((a, d), (b, c))
     for pairs, sign in ((straight, 1), (crossed, 1), (straight + crossed, -1)):
-        nodes = _united(term.nodes, *pairs)
+        nodes = _merge_classes(term.nodes, *pairs)
         # The nodes at which the directed links start. For IN, that is the end with index 1.
         starts = {
             nodes[ends[number][links[number].direction is Direction.IN]]
@@ -145,4 +148,7 @@ def _same_link(
             if links[number].direction is not Direction.BOTH
         }
         # A relationship that starts at both of its ends is a loop.
-        yield Term(_united(nodes, (a, b)) if len(starts) > 1 else nodes, united, term.present), sign
+        yield (
+            Term(_merge_classes(nodes, (a, b)) if len(starts) > 1 else nodes, united, term.present),
+            sign,
+        )

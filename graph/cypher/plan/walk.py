@@ -1,4 +1,10 @@
-"""Helpers that traverse and rebuild plan trees."""
+"""Helpers that traverse and rebuild plan trees.
+
+A plan is mostly a *chain*: a *leaf* at the bottom, and *steps* above it, each of which reads the
+rows of its ``input``. A step may also hold *inner plans*, such as the body of a subquery. Chains
+can be very long, so these helpers loop over them, and recurse only into inner plans. Plans are
+immutable, and a helper returns the same object where nothing has changed.
+"""
 
 from collections.abc import Callable, Iterable
 from functools import cache, partial
@@ -54,6 +60,7 @@ def inner_plans(step: Plan) -> tuple[Plan, ...]:
 
 
 def is_recheck(step: Plan) -> bool:
+    """Whether a step repeats a predicate only to raise an error that an earlier step suppressed."""
     return isinstance(step, (Filter, SemiApply)) and step.timing is Timing.RECHECK
 
 

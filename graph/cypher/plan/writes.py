@@ -1,4 +1,9 @@
-"""The plan nodes that change the graph. Each consumes its input before it writes."""
+"""The plan nodes that change the graph. Each consumes its input before it writes.
+
+These classes only describe a step, and ``operators/writes/`` runs it. ``variable``, ``source`` and
+``target`` are names of columns. For example, ``CREATE (a)-[r:R]->(b:B)`` with a bound ``a`` is one
+``Create``, with a ``CreateNode`` for "b" and a ``CreateRelationship`` from "a" to "b".
+"""
 
 from __future__ import annotations
 
