@@ -514,7 +514,8 @@ def _truncation(name: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]
 
 @_truncation("date.truncate")
 def truncate_date(context: Context, unit: Any, value: Any, fields: Any) -> driver.Date:
-    if _checked_unit("date.truncate", unit, fields) in _CLOCK_UNITS and unit != "day":
+    known_unit = _checked_unit("date.truncate", unit, fields)
+    if known_unit in _CLOCK_UNITS and known_unit != "day":
         raise CypherTypeError(
             f"Unit too small: date.truncate() cannot truncate a date to a {unit}.",
             diagnostics=gql.INVALID_TEMPORAL_FIELD,

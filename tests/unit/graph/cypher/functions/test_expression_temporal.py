@@ -52,6 +52,7 @@ TEXTS = [
     ("date({date: date('2024-03-31'), quarter: 2})", "2024-06-30"),
     ("date({date: date('2024-02-29'), year: 2021, dayOfWeek: 2})", "2021-02-23"),
     ("date.truncate('day', date('2024-01-31'), {month: 2})", "2024-02-29"),
+    ("date.truncate('DAY', date('2024-01-31'))", "2024-01-31"),
     ("localdatetime({date: date('2024-01-31'), month: 2, hour: 3})", "2024-02-29T03:00:00"),
     ("datetime({epochSeconds: 1709164800, year: 2023})", "2023-02-28T00:00:00Z"),
     ("localtime({hour: 1, millisecond: 2, second: 3, minute: 4})", "01:04:03.002"),
