@@ -62,7 +62,9 @@ def _format_value(specifier: re.Match[str], value: Any, width: int) -> str:
     elif kind in "cC":
         text = chr(value) if type(value) is int else text_of(value)
     elif kind in _INTEGER_KINDS and type(value) is int:
-        text = _with_sign(_integer_digits(kind, value, flags), value < 0, flags, width)
+        # Octal and hexadecimal show a negative number in two's complement, without a sign.
+        has_minus = value < 0 and kind == "d"
+        text = _with_sign(_integer_digits(kind, value, flags), has_minus, flags, width)
     elif kind in _FLOAT_KINDS and type(value) is float:
         text = _with_sign(
             _float_digits(kind, value, 6 if precision is None else precision, flags),
@@ -100,7 +102,7 @@ def _float_digits(kind: str, value: float, precision: int, flags: str) -> str:
 
 def _with_sign(digits: str, negative: bool, flags: str, width: int) -> str:
     """Add the sign or the parentheses that the flags ask for, and pad with zeros."""
-    if negative and digits[:2] not in ("ff", "0x"):
+    if negative:
         before, after = ("(", ")") if "(" in flags else ("-", "")
     else:
         before = next((sign for sign in "+ " if sign in flags), "")
