@@ -189,6 +189,11 @@ class Restrictions:
         return not (names and self._allows_all(_WRITES))
 
     @cached_property
+    def allows_all_data(self) -> bool:
+        """Whether the user may read and change every entity, if perhaps not introduce new names."""
+        return not self.hides and self._allows_all(_WRITES)
+
+    @cached_property
     def may_write(self) -> bool:
         """Whether at least one kind of write is allowed to the user."""
         rules = self._rules.items()

@@ -48,7 +48,11 @@ class PreparedMerge(Struct):
         If they are, ``merged`` becomes ``parent`` with the write sets applied, or None if that
         result is not available. Call this method only once.
         """
-        if parent.schema is not self.start.schema or parent.sources is not self.start.sources:
+        if parent.schema is not self.start.schema:
+            return False
+        # Each batch of a load changes the records of sources. That concerns only a merge that
+        # changes records, too.
+        if parent.sources is not self.start.sources and any(one.sources for one in self.write_sets):
             return False
         # Compute what the parent has changed since ``start``, as write sets.
         try:

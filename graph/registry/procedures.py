@@ -22,6 +22,7 @@ from rayft.graph.library.procedures.bulk_reads import BULK_READS
 from rayft.graph.library.procedures.cdc_procedures import CHANGE_PROCEDURES
 from rayft.graph.library.procedures.components import components_25
 from rayft.graph.library.procedures.fulltext_procedures import FULLTEXT_PROCEDURES
+from rayft.graph.library.procedures.load_procedures import LOAD_PROCEDURES
 from rayft.graph.library.procedures.neo4j_4_schema import NEO4J_4_SCHEMA
 from rayft.graph.library.procedures.ranked_search import RANKED_CLAUSES, RANKED_PROCEDURES
 from rayft.graph.library.procedures.schema_procedures import SCHEMA_PROCEDURES
@@ -57,6 +58,7 @@ def procedure_library(
         **BRANCH_PROCEDURES,
         **BULK_PROCEDURES,
         **SOURCE_PROCEDURES,
+        **LOAD_PROCEDURES,
         **BULK_READS,
         **ARRAY_PROCEDURES,
         **MEMGRAPH_PROCEDURES,

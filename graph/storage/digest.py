@@ -134,7 +134,7 @@ def _hash_root(root: Reads, scan: _ScanOptions) -> bytes:
         _feed_numbers(hasher, projection.identity, projection.checksum)
     for part in root.triggers.parts():
         _feed_bytes(hasher, part)
-    if root.sources.records:
+    if root.sources:
         _feed_bytes(hasher, root.sources.encode())
     return hasher.digest()
 

@@ -1,8 +1,12 @@
-"""Recognizes *import checkpoints*: the nodes in which a bulk load records its progress.
+"""Recognizes *import checkpoints*: nodes that say how far a load has come, and hold no data.
 
-Imports and writes of Ray datasets create them, so that they can resume. Such nodes fire no
-triggers, and appear in no diff and no stream of changes. A node counts as a checkpoint only if it
-has the label and the property keys of one, so that nobody can hide other data in it.
+A subscriber keeps its position in PostgreSQL's log in a ``:RayftImport`` node, which programs read
+with Cypher. Other loads keep their progress in the root (``sources.py``). They use ``:RayftImport``
+nodes only during a rolling upgrade, and clients of 0.13.0 use those and ``:RayftWrite`` nodes.
+
+Such nodes fire no triggers, and appear in no diff and no stream of changes. A node counts as a
+checkpoint only if it has the label and the property keys of one, so that nobody can hide other data
+in it.
 """
 
 from collections.abc import Iterable

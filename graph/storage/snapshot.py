@@ -134,7 +134,7 @@ _Section = tuple[_Tag, bytes | Iterator[bytes]]
 
 def write_snapshot(root: Root) -> Iterator[bytes]:
     """Yield the snapshot image of ``root`` in sections. ``root`` must not change meanwhile."""
-    yield _HEADER.pack(_MAGIC, _WITH_SOURCES if root.sources.records else VERSION, 0)
+    yield _HEADER.pack(_MAGIC, _WITH_SOURCES if root.sources else VERSION, 0)
     count = 0
     for tag, raw in _sections(root):
         count += 1
@@ -179,7 +179,7 @@ def _sections(root: Root) -> Iterator[_Section]:
     yield from ((_Tag.CHANGES, part) for part in log_parts(root.changes))
     yield from ((_Tag.PROJECTIONS, part) for part in catalog_parts(root.projections))
     yield from ((_Tag.TRIGGERS, part) for part in root.triggers.parts())
-    if root.sources.records:
+    if root.sources:
         yield _Tag.SOURCES, root.sources.encode()
 
 

@@ -75,7 +75,7 @@ from rayft.graph.storage.schema import (
     IndexSpec,
     Options,
 )
-from rayft.graph.storage.sources import SourceChange
+from rayft.graph.storage.sources import decode_source_change, encode_source_change
 from rayft.graph.storage.triggers import decode_change, encode_change
 from rayft.graph.storage.write_set import (
     AddLabel,
@@ -209,7 +209,7 @@ def encoded_pieces(write_set: WriteSet, *, matrices: bool = False) -> list[_Piec
     if write_set.triggers:
         annexes += [(_TRIGGER_CHANGE, encode_change(change)) for change in write_set.triggers]
     if write_set.sources:
-        annexes += [(_SOURCE_CHANGE, change.encode()) for change in write_set.sources]
+        annexes += [(_SOURCE_CHANGE, encode_source_change(each)) for each in write_set.sources]
     out = bytearray(_HEADER.pack(_MAGIC, VERSION, 0, len(steps) + len(annexes)))
     writer: _MatrixWriter | None = None
     matrix_bytes = 0
@@ -618,7 +618,7 @@ def _read_operation_or_annex(reader: ByteReader, write_set: WriteSet) -> int:
     elif tag == _CATALOG_CHANGE:
         write_set.projections += (CatalogChange.decode(reader.raw(reader.u32())),)
     elif tag == _SOURCE_CHANGE:
-        write_set.sources += (SourceChange.decode(reader.raw(reader.u32())),)
+        write_set.sources += (decode_source_change(reader.raw(reader.u32())),)
     elif tag == _TRIGGER_CHANGE:
         write_set.triggers += (decode_change(reader.raw(reader.u32())),)
     else:

@@ -123,7 +123,7 @@ _TRANSPARENT = frozenset(
     }
 )
 # The procedures that do not look at the graph.
-_WITHOUT_READS = (LOAD_CSV, "apoc.util.sleep")
+_WITHOUT_READS = (LOAD_CSV, "apoc.util.sleep", "rayft.import.noteBatch", "rayft.import.advance")
 _IMPORT_BATCHES = ("rayft.import.create", "rayft.import.merge")
 _SCALARS = frozenset({type(None), bool, int, float, str})
 # The maximum number of values (rows times columns) in a batch that are scanned for entities. The

@@ -9,8 +9,8 @@ All blocks of a Dataset must have one schema, and any row may widen a column's t
 first streams the whole result once, keeps only the types, and gives them to the tasks.
 
 Writing: each write task sends its rows in batches, and each batch is one write. The same write
-increments a batch counter in a ``:RayftWrite`` node. A retried task reads that counter to find
-where to resume, and a batch that is already counted does nothing.
+raises a count of batches in the task's progress (``transfer/progress.py``). A retried task reads
+that count to find where to resume, and a batch that is already counted does nothing.
 """
 
 from __future__ import annotations
@@ -31,6 +31,9 @@ from rayft.client.transaction_session import TransactionSession
 from rayft.frames.extras import needed
 from rayft.frames.frame import Frame
 from rayft.frames.numpy_columns import ListSurvey, survey_lists
+from rayft.graph.storage.sources import LoadRecord
+from rayft.transfer.progress import Progress, forget, unfinished_loads
+from rayft.transfer.progress_nodes import ADVANCE_STATISTICS
 
 needed("pandas")
 ray: Any = needed("ray")
@@ -229,23 +232,6 @@ def read_dataset(
 
 # --- writing -----------------------------------------------------------------------------------
 
-_BATCH = """
-MERGE (rayft:RayftWrite {write: $rayft_write, task: $rayft_task})
-ON CREATE SET rayft.batches = 0
-WITH rayft WHERE rayft.batches = $rayft_batch
-SET rayft.batches = $rayft_batch + 1
-WITH rayft UNWIND $rayft_rows AS row
-WITH row
-"""
-# What the ``:RayftWrite`` progress node adds to the statistics of a task's first batch, and of each
-# later one. These counts are subtracted from the totals.
-_FIRST_COUNTS = {"nodes-created": 1, "labels-added": 1, "properties-set": 4}
-_LATER_COUNTS = {"properties-set": 1}
-_DONE = """
-MATCH (rayft:RayftWrite {write: $write, task: $task}) RETURN rayft.batches
-"""
-_FORGET = "MATCH (rayft:RayftWrite {write: $write}) DELETE rayft"
-
 
 class StatementDatasink(Datasink[WriteTally]):
     """A sink of Ray Data that runs a statement for each row, with the row bound to ``row``."""
@@ -260,7 +246,6 @@ class StatementDatasink(Datasink[WriteTally]):
         """Create the sink. ``columns`` are the Dataset's, if known; a block may lack some."""
         self._database = database
         self._statement = text
-        self._text = _BATCH + text
         self._columns = columns
         self._parameters = dict(parameters)
         self._name = secrets.token_hex(8)
@@ -272,27 +257,28 @@ class StatementDatasink(Datasink[WriteTally]):
 
     def write(self, blocks: Iterable[Any], ctx: Any) -> WriteTally:
         """Write one task's blocks, skipping the batches that an earlier attempt has committed."""
-        task = int(ctx.task_idx)
+        record = LoadRecord("task", self._name, "a Ray Dataset")
+        progress = Progress.begin(self._database, f"{self._name}/{int(ctx.task_idx)}", record)
         tally = WriteTally()
-        records = self._database.query(_DONE, write=self._name, task=task).all()
-        done = records[0][0] if records else 0
         for number, rows in enumerate(self._batches(blocks, tally)):
-            if number < done:
+            if number < progress.record.done:
                 tally.add(rows, {})
                 continue
-            values = {
-                **self._parameters,
-                "rayft_write": self._name,
-                "rayft_task": task,
-                "rayft_batch": number,
-                "rayft_rows": rows,
-            }
-            name = f"{self._name}/{task}/{number}"
-            answer = self._database.query(self._text, values, transaction_id=name).consume()
+            text, parameters = self._batch_statement(progress, number, rows)
+            key = f"{progress.name}/{number}"
+            answer = self._database.query(text, parameters, transaction_id=key).consume()
             tally.add(rows, answer)
-            if answer.get("stats", {}).get("properties-set"):
-                tally.counts.subtract(_LATER_COUNTS if number else _FIRST_COUNTS)
+            if progress.is_in_nodes and answer.get("stats", {}).get("properties-set"):
+                tally.counts.subtract(ADVANCE_STATISTICS)
         return tally
+
+    def _batch_statement(
+        self, progress: Progress, number: int, rows: list[dict[str, Any]]
+    ) -> Query:
+        """The statement that writes a task's batch ``number``, unless that is counted already."""
+        advancing = progress.advancing(number + 1)
+        text = f"{advancing.text} WITH * UNWIND $rayft_rows AS row WITH row\n{self._statement}"
+        return text, {**self._parameters, **advancing.parameters, "rayft_rows": rows}
 
     def _batches(self, blocks: Iterable[Any], tally: WriteTally) -> Iterator[list[dict[str, Any]]]:
         """Check blocks, and cut them into batches of rows. A retry gets the same batches."""
@@ -306,17 +292,18 @@ class StatementDatasink(Datasink[WriteTally]):
             yield from row_batches(frame)
 
     def on_write_complete(self, write_result: Any) -> None:
-        """Add up the tasks' counts, and delete the nodes that record their progress."""
+        """Add up the tasks' counts, and delete their progress."""
         for tally in write_result.write_returns:
             self.tally.include(tally)
         self._forget()
 
     def on_write_failed(self, error: Exception) -> None:
-        """Delete the nodes that record the tasks' progress. The rows written so far stay."""
+        """Delete the tasks' progress. The rows written so far stay."""
         self._forget()
 
     def _forget(self) -> None:
-        self._database.query(_FORGET, write=self._name).consume()
+        loads = unfinished_loads(self._database).values()
+        forget(self._database, [load for load in loads if load.record.token == self._name])
 
 
 def write_dataset(

@@ -16,7 +16,7 @@ from rayft.transfer.driver_values import with_local_times
 from rayft.transfer.entities import BlockWriter, GraphWriter
 from rayft.transfer.export_cells import entity_blocks, entity_rows
 
-# Skip the ``:RayftImport`` nodes, in which unfinished imports record their progress.
+# Skip the ``:RayftImport`` nodes, which hold no data (``graph/storage/import_checkpoints.py``).
 _NODES: Final = "MATCH (x) WHERE NOT x:RayftImport"
 _RELATIONSHIPS: Final = "MATCH (a)-[x]->(b)"
 # The driver would keep each whole entity of a result in memory, so it gets only their parts.

@@ -1,10 +1,10 @@
 """Imports the nodes and relationships of files into a running cluster, each exactly once.
 
 Rows are sent in columnar batches, with one autocommit statement per batch. That statement also
-creates a progress record: a ``:RayftImport`` node with the batch's row count and the ids of its
-nodes. A rerun of the same import reads these records to find where to resume. Row counts are enough
-for that, because the files yield the same rows in the same order each time. ``forget`` deletes the
-records when the import is complete.
+notes the batch in the import's progress (``progress.py``), with its row count and the ids of its
+new entities. A rerun of the same import reads these notes to find where to resume. Row counts are
+enough for that, because the files yield the same rows in the same order each time. ``forget``
+deletes the progress when the import is complete.
 
 A batch has an idempotency key, derived from its position. So it can be sent again when its outcome
 is not known, and when an earlier process has left it in flight: the database applies it once.
@@ -18,7 +18,8 @@ batch is bisected until that row is found. The row is then skipped.
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from operator import attrgetter
+from typing import Final
 
 import numpy as np
 from msgspec import structs
@@ -32,6 +33,7 @@ from rayft.graph.library.procedures.bulk_procedures import CREATE_ROWS, MERGE_RO
 from rayft.graph.library.procedures.key_checks import OUTDATED
 from rayft.graph.storage.base.distinct import distinct, without
 from rayft.graph.storage.read_dependencies import Confirmation, bounds_of
+from rayft.graph.storage.sources import NODES, RELATIONSHIPS, BatchNote, LoadRecord
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.arrow_texts import ArrowTexts
@@ -52,12 +54,12 @@ from rayft.transfer.existing import SEVERAL, Existing, ExistingMatches
 from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.loads import ImportStopped
+from rayft.transfer.progress import Progress, forget, unfinished_loads
 from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.refresh.shared_entities import SharedEntities, updates
 from rayft.transfer.refresh.stored import ids_where
 from rayft.transfer.repetition import Overlaps
 from rayft.transfer.tables.table import BLOCK_ROWS
-from rayft.transfer.unfinished import forget
 
 # A batch above this encoded size is split in half, because other clients wait while it is written.
 BATCH_BYTES: Final = 4 * 2**20
@@ -68,27 +70,7 @@ _SMALL_VALUES: Final = (ArrowTexts, FloatLists, TemporalVector)  # these have fa
 DANGLING_MAX: Final = 1_000
 SKIPPED_KEPT: Final = 1_000  # the most skipped rows whose lines are kept for the report
 SHOWN_MAX: Final = 20  # the examples that a report shows for each kind of problem
-_NODES: Final = 1  # the two phases of an import, as stored in its progress records
-_RELATIONSHIPS: Final = 2
 _REFUSED: Final = -3  # the placeholder id of a row that a dry run rejects
-
-
-# Adds the progress record to the write of a batch. ``first`` is the id of the first entity that
-# the batch created. For relationships, it is valid only if the record has ``merged`` set.
-_WRITTEN: Final = "CREATE (p:RayftImport) SET p = $record, p.first = first RETURN first"
-_LEFT_OUT: Final = "CREATE (p:RayftImport) SET p = $record"
-_BEGIN: Final = """
-MERGE (p:RayftImport {import: $import, phase: 0})
-ON CREATE SET p.token = $token, p.files = $files
-RETURN p.token
-"""
-_RECORDS: Final = """
-MATCH (p:RayftImport {import: $import, phase: $phase}) RETURN properties(p) ORDER BY p.place
-"""
-_RECORD: Final = """
-MATCH (p:RayftImport {import: $import, phase: $phase, place: $place, count: $count, made: $made})
-RETURN p.first
-"""
 # Errors that a single row can cause. Any other error would affect every row.
 OF_ROWS: Final = ("Neo.ClientError.Schema.", "Neo.ClientError.Statement.")
 # Errors that a batch can cause by being larger than usual: a trigger's limits, and a quota.
@@ -243,7 +225,8 @@ class Importer:
         self._name = name
         self._files = files
         self._skipped_max = skipped_max
-        self._progress = progress
+        self._on_rows_read = progress
+        self._progress: Progress | None = None  # set when ``run`` begins
         self._existing = Existing(cluster)
         self._writes = CheckedWrites(cluster)
         self._has_old_nodes = False  # whether any row has matched an existing node
@@ -255,10 +238,10 @@ class Importer:
         Raises:
             ImportStopped: too many rows had to be left out, or the cluster does not answer.
         """
-        start = {"import": self._name, "token": self._cluster.token, "files": self._files}
-        ((self._token,),) = self._cluster.run(_BEGIN, start)
-        self._phase(_NODES, rows.nodes(), rows)
-        self._phase(_RELATIONSHIPS, rows.relationships(), rows)
+        record = LoadRecord("rows", self._cluster.token, self._files, self._cluster.source)
+        self._progress = Progress.begin(self._cluster, self._name, record)
+        self._phase(NODES, rows.nodes(), rows)
+        self._phase(RELATIONSHIPS, rows.relationships(), rows)
         return self.report
 
     @property
@@ -268,8 +251,14 @@ class Importer:
         return not (report.nodes or report.relationships or report.existing or report.resumed)
 
     def forget(self) -> None:
-        """Delete the import's progress records, so that the same command restarts."""
-        forget(self._cluster, self._name)
+        """Delete the import's progress, so that the same command restarts."""
+        if self._progress:
+            forget(self._cluster, [self._progress])
+
+    @property
+    def _begun(self) -> Progress:
+        assert self._progress, "batches are written only during ``run``"
+        return self._progress
 
     def _skip(self, row: Skipped) -> None:
         self.report.skip(row)
@@ -282,23 +271,23 @@ class Importer:
 
     def _phase(self, phase: int, batches: Iterator[Batch], rows: KeyedRows) -> None:
         """Send the rows of one phase, except those that an earlier run has recorded."""
-        found = self._cluster.run(_RECORDS, {"import": self._name, "phase": phase})
-        records = [record for (record,) in reversed(found)]
+        notes = [note for note in self._begun.record.batches if note.phase == phase]
+        notes.sort(key=lambda note: -note.first_row)  # the next note is the last one
         place = 0
         for batch in _ahead(batches):
-            self._progress(len(batch) + len(batch.skipped))
+            self._on_rows_read(len(batch) + len(batch.skipped))
             work = _looked_up(batch, self._existing, self.report)
             for row in work.skipped():
                 self._skip(row)
             if batch.own_end is not None and batch.key_values:
                 work.keeping = self._rows_that_keep_keys(work, batch.ends[batch.own_end])
             done = 0
-            while records and records[-1]["place"] < place + len(batch):
-                assert records[-1]["place"] == place + done, "batches are done one after another"
-                done += self._resume(records.pop(), work, done)
+            while notes and notes[-1].first_row < place + len(batch):
+                assert notes[-1].first_row == place + done, "batches are done one after another"
+                done += self._resume(notes.pop(), work, done)
             if done < len(batch):
                 self._send(phase, place, work, done, len(batch))
-            if phase == _NODES:
+            if phase == NODES:
                 rows.table.add_graph_ids(np.maximum(work.matches.ids, NOWHERE))
             place += len(batch)
 
@@ -318,18 +307,18 @@ class Importer:
                 keeps |= np.isin(nodes, ids_where(self._cluster, nodes, has))
         return np.flatnonzero(keeps & (nodes >= 0))
 
-    def _resume(self, record: dict[str, Any], work: _BatchWork, start: int) -> int:
+    def _resume(self, note: BatchNote, work: _BatchWork, start: int) -> int:
         """Account for the rows from ``start`` on that an earlier run wrote. Returns their count."""
-        count: int = record["count"]
-        if "reason" in record:
+        count = note.row_count
+        if note.refusal is not None:
             work.matches.ids[start] = NOWHERE
-            self._skip(Skipped(work.batch.origin(start), record["reason"]))
+            self._skip(Skipped(work.batch.origin(start), note.refusal))
         else:
-            self._count(record)
+            self._count(note)
             # If every row created an entity, the ids are consecutive. Otherwise the lookup in the
             # graph has already found the ids of all rows.
-            if record["made"] == count:
-                work.matches.ids[start : start + count] = record["first"] + np.arange(count)
+            if note.created == count:
+                work.matches.ids[start : start + count] = note.first_id + np.arange(count)
         self.report.resumed += count
         return count
 
@@ -337,10 +326,10 @@ class Importer:
         self, phase: int, place: int, work: _BatchWork, start: int, stop: int, attempt: int = 1
     ) -> None:
         """Write a batch's rows ``start`` to ``stop``. ``place`` is its row offset in the phase."""
-        key = {"import": self._name, "phase": phase, "place": place + start}
-        name = f"{self._token}/{phase}/{place + start}+{stop - start}"
+        note = BatchNote(phase, first_row=place + start, row_count=stop - start)
+        name = f"{self._begun.record.token}/{phase}/{place + start}+{stop - start}"
         try:
-            if self._write(key, name, work, start, stop):
+            if self._write(note, name, work, start, stop):
                 return
         except (QueryError, GraphError) as error:  # GraphError: a value cannot be encoded
             codes = (*OF_ROWS, *_OF_SIZE) if stop - start > BLOCK_ROWS else OF_ROWS
@@ -354,8 +343,9 @@ class Importer:
                 raise
             elif stop - start == 1:
                 reason = message_of(error).partition("\n")[0]
-                record = {**key, "count": 1, "reason": reason}
-                self._cluster.run(_LEFT_OUT, {"record": record}, f"{name}/left out")
+                noting = self._begun.noting(structs.replace(note, refusal=reason))
+                text = f"WITH null AS first {noting.text}"
+                self._cluster.run(text, noting.parameters, f"{name}/left out")
                 work.matches.ids[start] = NOWHERE
                 self._skip(Skipped(work.batch.origin(start), reason))
                 return
@@ -363,9 +353,7 @@ class Importer:
         self._send(phase, place, work, start, middle)
         self._send(phase, place, work, middle, stop)
 
-    def _write(
-        self, key: dict[str, Any], name: str, work: _BatchWork, start: int, stop: int
-    ) -> bool:
+    def _write(self, note: BatchNote, name: str, work: _BatchWork, start: int, stop: int) -> bool:
         """Write some rows in one statement. Returns False if they are too large for that."""
         batch = work.batch
         if _matrix_bytes(batch, start, stop) > BATCH_BYTES and stop - start > 1:
@@ -383,8 +371,9 @@ class Importer:
         undone_by_id = bool(batch.ends) and (work.ends_were_there or self._has_old_nodes)
         keeping = work.keeping[(start <= work.keeping) & (work.keeping < stop)]
         merged = bool(len(old) or len(keeping) or stale or undone_by_id)
-        record: dict[str, Any] = {**key, "count": stop - start, "made": len(new)}
-        record.update(found=len(old), replaced=len(stale), merged=merged)
+        note = structs.replace(
+            note, created=len(new), found=len(old), replaced=len(stale), touches_older=merged
+        )
         shared = SharedEntities(
             self._cluster, of_nodes=not batch.ends, yields=not self._cluster.source
         )
@@ -395,19 +384,26 @@ class Importer:
         check = self._existing.check(batch, work.matches, new)
         listed = tuple(shared.assumed.values())
         check = structs.replace(check, confirmations=_confirmations(work, old), listed=listed)
-        parameters = {"record": record, "rows": data}
+        noting = self._begun.noting(note)
+        parameters = {**noting.parameters, "rows": data}
         procedure = MERGE_ROWS if merged else CREATE_ROWS
-        answer = self._writes.run(procedure, _WRITTEN, parameters, name, check)
+        answer = self._writes.run(procedure, f"{noting.text} RETURN first", parameters, name, check)
         if len(new):
-            # A batch that was already applied returns no row, so its progress record is read.
-            self._note_ids(work, new, answer or self._cluster.run(_RECORD, record))
-        self._count(record)
+            # A batch that was already applied returns no row, so its note is read.
+            self._note_ids(work, new, answer[0][0] if answer else self._noted_first_id(note))
+        self._count(note)
         return True
 
-    def _note_ids(self, work: _BatchWork, new: IntArray, answer: list[list[Any]]) -> None:
-        """Record the ids of the rows ``new``. Without an answer, another run has written them."""
-        if answer:
-            first = answer[0][0]
+    def _noted_first_id(self, note: BatchNote) -> int | None:
+        """The first id of a committed batch. None if another run has written its rows otherwise."""
+        stored = unfinished_loads(self._cluster, self._name).get(self._name)
+        rows = attrgetter("phase", "first_row", "row_count", "created")
+        notes = stored.record.batches if stored else ()
+        return next((other.first_id for other in notes if rows(other) == rows(note)), None)
+
+    def _note_ids(self, work: _BatchWork, new: IntArray, first: int | None) -> None:
+        """Record the ids of the rows ``new``. Without ``first``, another run has written them."""
+        if first is not None:
             work.matches.ids[new] = first + np.arange(len(new))
             if self._writes.are_checked:  # otherwise ``first`` may not be a relationship's id
                 self._existing.created(work.batch).add(first, len(new))
@@ -429,14 +425,14 @@ class Importer:
                 work.lost[row] = not_found(batch.keys[0], row, True)
                 self._skip(Skipped(batch.origin(row), work.lost[row]))
 
-    def _count(self, record: dict[str, Any]) -> None:
-        if record["phase"] == _NODES:
-            self.report.nodes += record["made"]
-            self._has_old_nodes |= record["found"] > 0
+    def _count(self, note: BatchNote) -> None:
+        if note.phase == NODES:
+            self.report.nodes += note.created
+            self._has_old_nodes |= note.found > 0
         else:
-            self.report.relationships += record["made"]
-        self.report.existing += record["found"]
-        self.report.replaced += record["replaced"]
+            self.report.relationships += note.created
+        self.report.existing += note.found
+        self.report.replaced += note.replaced
 
 
 def check(

@@ -9,6 +9,7 @@ from rayft.client.job_handle import JobHandle, is_transient
 from rayft.graph.errors import ErrorText
 from rayft.option_spelling import either
 from rayft.transfer.entities import FileProblem
+from rayft.transfer.progress import unfinished_loads
 
 if TYPE_CHECKING:
     from rayft.transfer.mapping.model import TableMapping
@@ -17,7 +18,6 @@ if TYPE_CHECKING:
 _FILES_BYTES_MAX: Final = 140
 _NAMES_BYTES_MAX: Final = 80
 _SOURCE_BYTES_MAX: Final = 80
-_BEGUN: Final = "MATCH (p:RayftImport {import: $name}) WHERE p.token CONTAINS '@' RETURN p.token"
 
 
 class ImportStopped(Exception):
@@ -48,8 +48,9 @@ def begin_load(
         "types": _first_names([*(one.type for one in mappings), *(r.type for r in references)]),
         "part": database.source or None,
     }
-    interrupted = database.run(_BEGUN, {"name": name}) if name else []
-    database.begin_job(load, interrupted[-1][0] if interrupted else "")
+    interrupted = unfinished_loads(database, name).get(name) if name else None
+    token = interrupted.record.token if interrupted else ""
+    database.begin_job(load, token if "@" in token else "")  # a script's token names no job
 
 
 def _first_names(names: Sequence[str]) -> list[str]:

@@ -1,8 +1,8 @@
 """Runs Cypher scripts on a cluster, each statement once, even if the run is interrupted.
 
-Several statements share one transaction. That transaction also updates a ``:RayftImport`` node with
-the number of completed statements and a digest of their text. So the user can correct a script at
-the failed statement, and resume from there.
+Several statements share one transaction. That transaction also updates the script's progress
+(``progress.py``): the number of completed statements and a digest of their text. So the user can
+correct a script at the failed statement, and resume from there.
 
 A statement that cannot share a transaction, such as a schema change, runs alone with an idempotency
 key. A statement that commits in batches cannot have such a key, so it is never retried
@@ -27,25 +27,18 @@ from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 from rayft.graph.cypher.parser.use_clauses import without_use
 from rayft.graph.cypher.syntax.commands import Command, UseDatabase
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.sources import LoadRecord
 from rayft.option_spelling import either
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.loads import ImportStopped, import_with
 from rayft.transfer.older_scripts import modernized
+from rayft.transfer.progress import Progress, forget
 from rayft.transfer.text_files import TextFile
-from rayft.transfer.unfinished import forget
 
 STATEMENTS_MAX: Final = 500  # the most statements in one transaction
 CHARS_MAX: Final = 1 << 20
 _PIECE_CHARS: Final = 1 << 16
 
-_BEGIN: Final = """
-MERGE (p:RayftImport {import: $import, phase: 3})
-ON CREATE SET p.done = 0, p.token = $token, p.files = $files
-RETURN p.done, p.digest, p.token
-"""
-_NOTE: Final = """
-MATCH (p:RayftImport {import: $import, phase: 3}) SET p.done = $done, p.digest = $digest
-"""
 # Transaction markers of cypher-shell scripts. The import chooses its own transactions.
 _IGNORED: Final = (":begin", ":commit")
 _DONE_BEFORE: Final = re.compile("AlreadyExists|DropFailed|NotFound")
@@ -106,7 +99,8 @@ class ScriptRunner:
         self.name = hashlib.sha256(place.encode()).hexdigest()[:24]
         self._digest = hashlib.sha256()
         self._done = 0
-        self._token = ""
+        # ``run`` replaces this by the progress that the database has.
+        self._progress = Progress(self.name, LoadRecord("script", uuid4().hex, str(path)))
 
     def run(self, progress: Callable[[], None]) -> int:
         """Run the statements that no earlier run has done. Returns the script's statement count.
@@ -115,8 +109,9 @@ class ScriptRunner:
             ImportStopped: a statement failed; the message has its line.
             FileProblem: the part that an earlier run has executed has changed since.
         """
-        start = {"import": self.name, "token": uuid4().hex, "files": str(self.path)}
-        ((done, digest, self._token),) = self._cluster.run(_BEGIN, start)
+        self._progress = Progress.begin(self._cluster, self.name, self._progress.record)
+        done = self._progress.record.done
+        digest = self._progress.record.digest
         waiting: list[ScriptStatement] = []
         chars = 0
         for statement in _statements(self._file):
@@ -145,7 +140,7 @@ class ScriptRunner:
 
     def forget(self) -> None:
         """Delete the progress record, so that the script would run from its beginning."""
-        forget(self._cluster, self.name)
+        forget(self._cluster, [self._progress])
 
     def _changed(self) -> FileProblem:
         return FileProblem(
@@ -157,27 +152,29 @@ class ScriptRunner:
         self._digest.update(f"{statement.text};".encode())
         self._done += 1
 
-    def _note(self) -> dict[str, Any]:
-        return {"import": self.name, "done": self._done, "digest": self._digest.hexdigest()}
+    def _advance(self, run: Callable[[str, dict[str, Any]], object]) -> None:
+        """Record with ``run`` that the statements counted so far are done."""
+        clauses = self._progress.advancing(self._done, self._digest.hexdigest())
+        run(f"{clauses.text} FINISH", clauses.parameters)
 
     def _alone(self, statement: ScriptStatement, use: TransactionUse, again: bool) -> None:
         try:
             if use is TransactionUse.SEVERAL:
                 self._cluster.run_once(statement.text)
             else:
-                self._cluster.run(statement.text, {}, f"{self._token}/{self._done}")
+                self._cluster.run(statement.text, {}, f"{self._progress.record.token}/{self._done}")
         except QueryError as error:
             # An interrupted run may have executed the statement without recording it.
             if not (again and use is TransactionUse.OWN and _DONE_BEFORE.search(error.code)):
                 raise self._failure(statement, error) from None
         self._count(statement)
-        self._cluster.run(_NOTE, self._note())
+        self._advance(self._cluster.run)
 
     def _run_in_transaction(self, statements: Sequence[ScriptStatement]) -> None:
         """Run statements in one transaction, which is retried until its outcome is known."""
         if not statements:
             return
-        name = f"{self._token}/{self._done}+{len(statements)}"
+        name = f"{self._progress.record.token}/{self._done}+{len(statements)}"
         for statement in statements:
             self._count(statement)
         self._cluster.transact(name, partial(self._work, statements))
@@ -190,7 +187,7 @@ class ScriptRunner:
                 if error.retryable:
                     raise
                 raise self._failure(statement, error) from None
-        run(_NOTE, self._note())
+        self._advance(run)
 
     def _failure(self, statement: ScriptStatement, error: QueryError) -> ImportStopped:
         return ImportStopped(

@@ -3,7 +3,8 @@
 Each load records its tables: what their rows have become, and the user's answers. Later loads read
 the records instead of guessing. ``graph/storage/sources.py`` stores them.
 
-A load goes on without records if its user may not read or write them, or while the cluster has
+The server decides by the user's privileges whether these are shared records, or the user's own. A
+load goes on without records if its user may not execute their procedures, or while the cluster has
 servers of 0.13.0. That release kept no records, but named the constraint of each key after its
 table. Such constraints are *adopted*: they count as records, and the next load stores them as such.
 """
@@ -15,24 +16,26 @@ from typing import Final
 import msgspec
 from msgspec import structs
 
-from rayft.bolt.status import FORBIDDEN
 from rayft.client.errors import QueryError
 from rayft.client.job_handle import JobHandle
 from rayft.graph.library.procedures.source_procedures import READ_SOURCES, REMEMBER
-from rayft.graph.storage.sources import NOT_UPGRADED, SourceChange, TableRecord
+from rayft.graph.storage.sources import TableRecord
 from rayft.transfer.constraints import key_constraint_name, read_constraints
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.recorded_table import Key, RecordedTable
+from rayft.transfer.progress import RECORDS_UNAVAILABLE
 from rayft.transfer.questions import Choice, Question
 from rayft.transfer.tables.frame_tables import FrameTable
 from rayft.transfer.target_graph import has_any
 
 _READ: Final = f"CALL {READ_SOURCES}() YIELD source, table, mapping RETURN source, table, mapping"
+_OWN_ONLY: Final = f"CALL {READ_SOURCES}() YIELD seesShared WHERE NOT seesShared RETURN 1 LIMIT 1"
 _WRITE: Final = f"CALL {REMEMBER}($changes)"
-# The errors that mean that this user, or this cluster, cannot have records.
-_UNAVAILABLE: Final = (FORBIDDEN, NOT_UPGRADED, "Neo.ClientError.Procedure.ProcedureNotFound")
 FILE_TABLE: Final = "rows by "  # how 0.13.0 began the name of any table but a SQL server's
 _OFFERED_SOURCES_MAX: Final = 5
+
+# The source and the name of a table, with its new record, or with None to drop the record.
+_Change = tuple[str, str, TableRecord | None]
 
 
 def recorded_tables(database: JobHandle) -> list[RecordedTable]:
@@ -41,12 +44,17 @@ def recorded_tables(database: JobHandle) -> list[RecordedTable]:
     return [*stored, *_adopted_tables(database, stored)]
 
 
+def sees_only_own_records(database: JobHandle) -> bool:
+    """Whether the user has records, but may not see those of the tables that others have loaded."""
+    return bool(_stored_tables(database) and database.run(_OWN_ONLY, {}))
+
+
 def _stored_tables(database: JobHandle) -> dict[tuple[str, str], RecordedTable]:
     """Return the stored records, by their source and the name under which they are listed."""
     try:
         rows = database.run(_READ, {})
     except QueryError as error:
-        if error.code not in _UNAVAILABLE:
+        if error.code not in RECORDS_UNAVAILABLE:
             raise
         return {}
     found = {}
@@ -131,26 +139,26 @@ def remember(database: JobHandle, tables: Sequence[MappedTable], *, takes: bool 
     loaded = [record_of(mapped, database.source) for mapped in tables]
     loaded = [table for table in loaded if table.labels or table.type]
     wanted = _listed(_after_load(earlier, loaded, takes=takes))
-    changes = [SourceChange(*name) for name in stored if name not in wanted]
+    changes: list[_Change] = [(*name, None) for name in stored if name not in wanted]
     for name, table in wanted.items():
         if stored.get(name) != table:
             answers = tuple(f"--{flag} {value}" for flag, value in table.answers)
             mapping = msgspec.json.encode(table).decode()
-            changes.append(SourceChange(*name, TableRecord(table.patterns, answers, mapping)))
+            changes.append((*name, TableRecord(table.patterns, answers, mapping)))
     if changes:
         _write(database, changes)
 
 
 def can_remember(database: JobHandle) -> bool:
     """Whether this cluster and this user can have records. If need be, a no-op finds that out."""
-    return bool(_stored_tables(database)) or _write(database, [SourceChange("", "")])
+    return bool(_stored_tables(database)) or _write(database, [("", "", None)])
 
 
-def _write(database: JobHandle, changes: Sequence[SourceChange]) -> bool:
+def _write(database: JobHandle, changes: Sequence[_Change]) -> bool:
     try:
         database.run(_WRITE, {"changes": msgspec.to_builtins(changes)})
     except QueryError as error:
-        if error.code not in _UNAVAILABLE:
+        if error.code not in RECORDS_UNAVAILABLE:
             raise
         return False
     return True

@@ -232,10 +232,6 @@ _PROCEDURES: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
     # All privileges of DROP GRAPH are checked up front, so that it is not refused halfway. DELETE
     # must cover every entity.
     "@drop schema": (_P.DROP_INDEX, _P.DROP_CONSTRAINT, _P.DELETE),
-    # The record of a source names labels and keys, and steers later loads, as a constraint does.
-    **dict.fromkeys(("@show sources", "rayft.import.sources"), (_P.SHOW_CONSTRAINT,)),
-    "rayft.import.remember": (_P.CREATE_CONSTRAINT,),
-    "@drop source": (_P.DROP_CONSTRAINT,),
     "db.createIndex": (_P.CREATE_INDEX,),
     "db.createNodeKey": (_P.CREATE_CONSTRAINT,),
     "db.createUniquePropertyConstraint": (_P.CREATE_CONSTRAINT,),

@@ -57,6 +57,7 @@ def caller_of(
         has_token=request.token_user is not None and not impersonates(request.impersonated),
         aliases=record.names,
         roles=() if user is None else user.roles,
+        source_access=partial(guard.source_access, request, record),
     )
 
 

@@ -50,6 +50,7 @@ from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.authorization.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.cypher.syntax.privileges import DEFINITIONS, PrivilegeAction, PrivilegeScope
 from rayft.graph.errors import ErrorText, GraphError
+from rayft.graph.storage.sources import SourceAccess
 
 _P = PrivilegeAction
 # The privileges with which a user who has no ACCESS still finds a database in SHOW DATABASES.
@@ -367,6 +368,24 @@ class PrivilegeGuard:
     def sees_schema(self, request: Request, database: DatabaseRecord) -> bool:
         """Whether a request's user may list the indexes and constraints of a database."""
         return all(self.may(request, p, database) for p in (_P.SHOW_INDEX, _P.SHOW_CONSTRAINT))
+
+    def source_access(self, request: Request, database: DatabaseRecord) -> SourceAccess:
+        """What a request's user may do with the records of a database's sources.
+
+        The record of a table names keys and steers later loads, as a constraint does, so the
+        privileges for constraints apply to it. A user who may read and change all data needs none
+        of them, since a record can neither tell that user a secret nor lend that user a right.
+        """
+        restrictions = self.restrictions(request, database)
+        if restrictions is None or restrictions.allows_all_data:
+            return SourceAccess()
+        loads_and_sees_all = restrictions.may_write and not restrictions.hides
+        return SourceAccess(
+            reads_shared=loads_and_sees_all or self.may(request, _P.SHOW_CONSTRAINT, database),
+            writes_shared=self.may(request, _P.CREATE_CONSTRAINT, database),
+            drops_tables=self.may(request, _P.DROP_CONSTRAINT, database),
+            manages_loads=False,
+        )
 
     def administers(self, request: Request) -> bool:
         """Whether a request's user has ALL DBMS PRIVILEGES."""

@@ -39,6 +39,7 @@ from rayft.graph.cypher.runtime.temporary_files import StatementFiles, Temporary
 from rayft.graph.cypher.runtime.workers import Workers
 from rayft.graph.errors import ErrorText, GraphError, LimitError
 from rayft.graph.storage.read_dependencies import ReadDependencies, ReadDependency
+from rayft.graph.storage.sources import SourceAccess
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
@@ -123,6 +124,8 @@ class StatementCaller(NamedTuple):
     roles: tuple[str, ...] = ()  # the user's roles, without PUBLIC
     # In a trigger that runs with its owner's rights: the caller of the triggering transaction.
     invoker: StatementCaller | None = None
+    # Returns what the user may do with the records of sources.
+    source_access: Callable[[], SourceAccess] = SourceAccess
 
 
 class WritePart(Struct, frozen=True):

@@ -116,7 +116,7 @@ def write_root(
         version = SEARCH_VERSION
     if root.has_packs:
         version |= WITH_PACKS
-    if root.sources.records:
+    if root.sources:
         version |= WITH_SOURCES
     top.numbers(version)
     write_description(root, sink, top)
@@ -135,7 +135,7 @@ def write_root(
         top.numbers(index.distinct_keys(entries))
         top.directories.append((yield from write_entries(entries, sink)))
     yield from _write_changes(root.changes, sink, top)
-    if root.sources.records:
+    if root.sources:
         top.leaves.append(put(sink, root.sources.encode()))
     # The leaves at the end are the triggers, whose number is written if there are any, and then the
     # projections.

@@ -61,7 +61,7 @@ class WriteTally:
 
     def _keep(self, notifications: Collection[Mapping[str, Any]]) -> None:
         for note in notifications:
-            if len(self.notifications) < _NOTIFICATIONS_MAX and "RayftWrite" not in str(note):
+            if len(self.notifications) < _NOTIFICATIONS_MAX and "RayftImport" not in str(note):
                 self.notifications[note.get("description", "")] = note
 
     def check_columns(

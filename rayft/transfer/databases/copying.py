@@ -31,7 +31,7 @@ from rayft.transfer.loads import begin_load
 from rayft.transfer.plan import goes_on, import_rows
 from rayft.transfer.sources.address import PASSWORD_VARIABLE
 from rayft.transfer.target_graph import stores_nested
-from rayft.transfer.unfinished import id_at_start, unfinished
+from rayft.transfer.unfinished import first_imported_id, unfinished
 
 
 def copy_database(
@@ -127,7 +127,7 @@ def _write(
     with output.rows_bar(graph.counts.total) as progress:
         importer = Importer(target, name, source, skipped_max=skipped_max, progress=progress)
         report = import_rows(importer, KeyedRows([graph]))
-    copied = count_graph(lambda query: target.run(query, {}), id_at_start(target, name))
+    copied = count_graph(lambda query: target.run(query, {}), first_imported_id(target))
     refused += _create_all(target, schema.indexes, output)
     differences = graph.counts.differences(copied)
     for what, there, here in differences[:SHOWN_MAX]:

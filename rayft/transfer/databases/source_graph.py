@@ -36,7 +36,7 @@ _PLAIN: Final = frozenset((bool, int, float, str))
 # from data, so there can be very many.
 _PROBLEMS_MAX: Final = 100
 
-# Skip the ``:RayftImport`` nodes, in which a Rayft source records the progress of its imports.
+# Skip the ``:RayftImport`` nodes, in which a Rayft source keeps the positions of its subscribers.
 _NODES: Final = "MATCH (x) WHERE NOT x:RayftImport RETURN id(x), labels(x), properties(x)"
 _RELATIONSHIPS: Final = "MATCH (a)-[x]->(b) RETURN id(x), [type(x)], properties(x), id(a), id(b)"
 _PROPERTIES: Final = "MATCH {} WHERE id(x) = $id UNWIND keys(x) AS key RETURN key, x[key]"
@@ -76,13 +76,13 @@ class EntityCounts:
         ]
 
 
-def count_graph(run: Callable[[str], Iterable[Any]], after_id: int | None = None) -> EntityCounts:
+def count_graph(run: Callable[[str], Iterable[Any]], first_id: int | None = None) -> EntityCounts:
     """Count a database's nodes and relationships per label and type.
 
-    With ``after_id``, count only the nodes with a higher id, and their outgoing relationships.
+    With ``first_id``, count only the nodes from that id on, and their outgoing relationships.
     """
     counts = EntityCounts()
-    newer = "" if after_id is None else f" id(x) > {after_id:d}"
+    newer = "" if first_id is None else f" id(x) >= {first_id:d}"
     for labels, count in run(_NODE_COUNTS.format(newer and f" AND{newer}")):
         counts.add("node", labels, count)
     for types, count in run(_RELATIONSHIP_COUNTS.format(newer and f" WHERE{newer}")):

@@ -23,7 +23,7 @@ from rayft.transfer.mapping.recorded_table import Key, RecordedLink, RecordedTab
 from rayft.transfer.refresh.difference import Difference, RefreshChanges
 from rayft.transfer.refresh.shared_changes import Departure
 from rayft.transfer.refresh.stored import StoredEntities, ids_where, joined_ids, owners, rows_of
-from rayft.transfer.source_records import record_of, recorded_tables
+from rayft.transfer.source_records import record_of, recorded_tables, sees_only_own_records
 
 _ATTACHED: Final = "MATCH (x)-[r]-() RETURN collect(i), collect(id(r))"
 _ATTACHED_WITH_TYPES: Final = """
@@ -57,8 +57,10 @@ class OtherTables:
 
     @cached_property
     def _has_unrecorded_links(self) -> bool:
-        """Whether relationships may have been loaded before the database kept records."""
-        return not self._records or any(table.is_adopted for table in self._records)
+        """Whether relationships may have been loaded without a record that this user sees."""
+        if not self._records or any(table.is_adopted for table in self._records):
+            return True
+        return sees_only_own_records(self._database)
 
     def _links(self, tables: Sequence[RecordedTable], source: str) -> set[RecordedLink]:
         return {link for table in tables if table.source == source for link in table.links}

@@ -16,8 +16,10 @@ import pytest
 from bolt_cluster import BoltCluster
 
 import rayft
+from rayft.actors.base import formats
 from rayft.client.query_runner import QueryOptions
 from rayft.client.transaction_session import TransactionSession
+from rayft.transfer.progress import unfinished_loads
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -118,8 +120,15 @@ def test_what_cannot_be_read_in_parts(
     session.end(commit=False)
 
 
+@pytest.fixture(params=["upgraded", "with older servers"])
+def is_upgraded(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> bool:
+    if request.param != "upgraded":
+        monkeypatch.setattr(formats, "SOURCE_RECORDS", formats.NEWEST + 1)
+    return bool(request.param == "upgraded")
+
+
 def test_a_write_task_that_runs_again_doubles_nothing(
-    db: rayft.Database, monkeypatch: pytest.MonkeyPatch
+    db: rayft.Database, monkeypatch: pytest.MonkeyPatch, is_upgraded: bool
 ) -> None:
     from rayft.client.bulk import batch_writer
     from rayft.handle import ray_datasets
@@ -136,12 +145,17 @@ def test_a_write_task_that_runs_again_doubles_nothing(
     with pytest.raises(ConnectionError):
         sink.write(cut_off(), SimpleNamespace(task_idx=3))
     assert db.query("MATCH (w:Written) RETURN count(w)").single()[0] == 25
+    listed = [row["progress"] for row in db.query("SHOW SOURCES")]
+    nodes = db.query("MATCH (n:RayftImport|RayftWrite) RETURN count(n)").single()[0]
+    assert (listed, nodes) == ((["3 batches"], 0) if is_upgraded else ([], 1))
     tallies = [sink.write(blocks, SimpleNamespace(task_idx=task)) for task in (3, 3, 4)]
     rows = db.query("MATCH (w:Written {by: 'Ada'}) RETURN w.x AS x, count(*) AS times ORDER BY x")
     assert [(row["x"], row["times"]) for row in rows] == [(x, 2) for x in range(50)]
     sink.on_write_complete(SimpleNamespace(write_returns=tallies[::2]))
     assert sink.tally.finish() == rayft.WriteSummary(100, 75, 0, 0, 0, 150, 75)
-    assert db.query("MATCH (w:RayftWrite) RETURN count(w)").single()[0] == 0
+    assert db.query("MATCH (w:RayftImport) RETURN count(w)").single()[0] == 0
+    assert not db.query("SHOW SOURCES").all()
+    db.query("MATCH (w:Written) DELETE w")
 
 
 def test_a_block_is_refused_if_the_dataset_may_lack_a_column(db: rayft.Database) -> None:
@@ -157,15 +171,16 @@ def test_a_block_is_refused_if_the_dataset_may_lack_a_column(db: rayft.Database)
     assert db.query("MATCH (n:Sparse) RETURN count(n)").single()[0] == 1
 
 
-def test_a_batch_that_comes_late_does_nothing(db: rayft.Database) -> None:
+def test_a_batch_that_comes_late_does_nothing(db: rayft.Database, is_upgraded: bool) -> None:
     """Even if the servers have forgotten its transaction id."""
     from rayft.handle import ray_datasets
 
     sink = ray_datasets.StatementDatasink(db, "CREATE (:Late {x: row.x})", {})
     sink.write([pa.table({"x": [1]})], SimpleNamespace(task_idx=0))
-    late = {"rayft_write": sink._name, "rayft_task": 0, "rayft_batch": 0, "rayft_rows": [{"x": 1}]}
-    db.query(sink._text, late)
-    assert db.query("MATCH (n:Late) RETURN count(n)").single()[0] == 1
+    progress = unfinished_loads(db)[f"{sink._name}/0"]
+    db.query(*sink._batch_statement(progress, 0, [{"x": 1}]))
+    assert db.query("MATCH (n:Late) DELETE n RETURN count(n)").single()[0] == 1
+    sink.on_write_failed(ConnectionError())
 
 
 def test_servers_of_the_version_before_answer_the_first_task(db: rayft.Database) -> None:

@@ -45,7 +45,7 @@ def test_a_second_import_without_a_key(command: Command, kind, tuesday, totals) 
         pay(tuesday, choice, status=int(total is None))
         assert command.graph.values(f"{match} RETURN sum(x.amount)") == [total or 11]
         assert total or ("--append" in command.said and "--skip-existing" in command.said)
-    assert not command.nodes("RayftImport")
+    assert not command.graph.root.sources.loads
 
 
 BAD = {

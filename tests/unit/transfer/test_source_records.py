@@ -10,7 +10,16 @@ import rayft
 from rayft.actors.base import formats
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
-from rayft.graph.storage.sources import NOT_UPGRADED, SourceChange, TableRecord
+from rayft.graph.storage.sources import (
+    NOT_UPGRADED,
+    BatchChange,
+    BatchNote,
+    LoadChange,
+    LoadRecord,
+    TableChange,
+    TableName,
+    TableRecord,
+)
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import Define, TriggerDefinition
 from rayft.graph.storage.write_set import WriteSet
@@ -117,13 +126,24 @@ def test_a_revert_takes_back_the_record_of_a_load(db: rayft.Database) -> None:
     assert [row[2] for row in listed(db)] == ["(:Kept {id})", "(:Later {id})"]
 
 
-def test_checkpoints_and_images_have_the_records() -> None:
+@pytest.mark.parametrize(
+    "changes",
+    [
+        (TableChange(TableName("crm", "people", ""), TableRecord((), (), "{}")),),
+        (
+            LoadChange("a", LoadRecord("rows", "token", "a.csv")),
+            BatchChange("a", BatchNote(1, 0, 5), 5),
+        ),
+    ],
+    ids=["table", "load"],
+)
+def test_checkpoints_and_images_have_the_records(changes: Any) -> None:
     root = Root.empty()
     root.apply(WriteSet(triggers=(Define("audit", TriggerDefinition("RETURN 1")),)))
     without_records = digest(root)
-    root.apply(WriteSet(sources=(SourceChange("crm", "people", TableRecord((), (), "{}")),)))
+    root.apply(WriteSet(sources=changes))
     for copy in (BlockStore().reopened(root), read_snapshot(write_snapshot(root))):
-        assert copy.sources.records == root.sources.records
+        assert vars(copy.sources) == vars(root.sources)
         assert digest(copy) == digest(root) != without_records
 
 

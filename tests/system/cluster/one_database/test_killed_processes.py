@@ -134,14 +134,15 @@ def test_an_import_goes_on_after_its_leader_and_its_own_process_were_killed(
     program = [sys.executable, "-c", SMALL_BATCHES, "import", address, f"--nodes={nodes}"]
     program.append(f"--relationships=NEXT={relationships}")
 
-    def batches() -> int:
-        return int(cluster.read(1, "MATCH (p:RayftImport) RETURN count(p)")[0][0])
+    def noted_rows() -> int:
+        listed = cluster.read(1, "SHOW SOURCES YIELD progress WHERE progress IS NOT NULL")
+        return sum(int(text.split()[0].replace(",", "")) for (text,) in listed)
 
     first = cluster.place.run_program(program)
-    eventually(lambda: batches() > 2, "the import has begun")
+    eventually(lambda: noted_rows() > 0, "the import has begun")
     cluster.kill(cluster.leader())
-    done = batches()
-    eventually(lambda: batches() > done + 2, "the import goes on with the next leader")
+    done = noted_rows()
+    eventually(lambda: noted_rows() > done, "the import goes on with the next leader")
     first.process.kill()
     first.wait()
     second = cluster.place.run_program(program)
@@ -150,4 +151,4 @@ def test_an_import_goes_on_after_its_leader_and_its_own_process_were_killed(
     count = "RETURN count(*), count(DISTINCT x.i)"
     assert cluster.read(1, f"MATCH (x:Imported) {count}") == [[rows, rows]]
     assert cluster.read(1, f"MATCH ()-[x:NEXT]->() {count}") == [[rows, rows]]
-    assert batches() == 0
+    assert noted_rows() == 0

@@ -36,7 +36,7 @@ def interrupt(db: rayft.Database, path: Path, monkeypatch: pytest.MonkeyPatch) -
     run = JobHandle.run
 
     def stopping(self: Any, text: str, parameters: dict[str, Any], name: str = "") -> Any:
-        if parameters.get("record", {}).get("place"):
+        if "/1/" in name and "/1/0+" not in name:  # a later batch of nodes
             raise KeyboardInterrupt
         return run(self, text, parameters, name)
 
@@ -94,7 +94,7 @@ def test_an_interrupted_import_shows_only_its_rows(
     interrupt(db, tmp_path / "rows.csv", monkeypatch)
     (state,) = db.query(STATES).data()
     diff = "CALL rayft.past.diff($previous) YIELD entity RETURN collect(entity)"
-    assert count(db) > state["nodeChange"] == 1
+    assert count(db) == state["nodeChange"] == 1
     assert db.query(diff, previous=state["previous"]).single()[0] == ["constraint", "node"]
     load = db.import_files(tmp_path / "rows.csv")
     assert [one["nodeChange"] for one in db.query(STATES).data()] == [4]

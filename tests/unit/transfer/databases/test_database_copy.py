@@ -280,7 +280,7 @@ def test_a_copy_that_was_cut_off(
 
     def dies(cluster: JobHandle, text: str, parameters: Any, name: str = "") -> Any:
         rows = send(cluster, text, parameters, name)
-        if parameters.get("record", {}).get("place"):
+        if "/1/" in name and "/1/0+" not in name:  # a later batch of nodes
             raise Crash
         return rows
 

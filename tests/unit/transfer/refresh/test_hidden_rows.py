@@ -51,23 +51,3 @@ def test_a_later_denial_covers_kept_keys() -> None:
                 with pytest.raises(rayft.QueryError, match="may not read rayftPart"):
                     cy.refresh_nodes([], "City", key="id", max_removed=1)
             assert ada.query("MATCH (n) RETURN count(n)").single()[0] == 2
-
-
-def test_records_of_sources_need_the_privileges_of_constraints() -> None:
-    settings = AuthenticationSettings(True, ("ada", passwords.hash_password("a password")))
-    with BoltCluster(1, settings) as cluster:
-        cluster.leader()
-        with rayft.connect(cluster.address(), auth=("ada", "a password")) as ada:
-            ada.run_script(USER)
-            ada.import_nodes([{"id": 1}], "City", key="id", part="map")
-            with rayft.connect(cluster.address(), auth=("cy", "a password")) as cy:
-                assert cy.import_nodes([{"id": 1}], "Shop", key="id").nodes_created == 1
-                for text in ("DROP SOURCE map", "CALL rayft.import.remember([['map', 'City']])"):
-                    with pytest.raises(rayft.QueryError, match="CONSTRAINT"):
-                        cy.query(text)
-                ada.query("GRANT CONSTRAINT MANAGEMENT ON DATABASE neo4j TO clerk")
-                assert cy.query("SHOW SOURCES YIELD source").data() == [{"source": "map"}]
-                cy.query("DROP SOURCE map")
-                ada.query("DENY SHOW CONSTRAINT ON DATABASE neo4j TO clerk")
-                with pytest.raises(rayft.QueryError, match="SHOW CONSTRAINT"):
-                    cy.query("SHOW SOURCES")

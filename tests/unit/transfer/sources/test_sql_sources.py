@@ -244,7 +244,8 @@ def test_an_interrupted_import_goes_on_only_with_the_same_rows(db, source, monke
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
         patch.setattr(JobHandle, "run", interrupted)
         db.import_files(source.address)
-    assert "s3cr" not in str(db.query("MATCH (p:RayftImport) RETURN properties(p)").data())
+    records = db.query("CALL rayft.import.loads()").data()
+    assert records and "s3cr" not in str(records)
     if changes:
         source.run("INSERT INTO customers VALUES (0, 'Cy')")
         with pytest.raises(rayft.FrameError, match="have changed since"):

@@ -41,7 +41,6 @@ RESTRICTED = {
     "db.cdc.query": Right.ADMINISTER,
     "rayft.changes.records": Right.ADMINISTER,
     "apoc.schema.assert": Right.SCHEMA,
-    "rayft.import.remember": Right.SCHEMA,
     "schema.assert": Right.SCHEMA,
     "db.createIndex": Right.SCHEMA,
     "db.createNodeKey": Right.SCHEMA,
