@@ -43,10 +43,11 @@ settings.register_profile("randomized", deadline=None, max_examples=50, derandom
 settings.register_profile("quick", deadline=None, max_examples=25, derandomize=True)
 settings.load_profile("quick")
 
-# Hypothesis parses all modules that happen to be imported, to draw their literals. That is slow,
-# and even seeded examples would depend on the tests that ran before. It has no setting against it.
-if hasattr(providers, "_local_constants"):
-    providers._get_local_constants = lambda: providers._local_constants
+# Hypothesis parses the project's modules, to use their literals in examples. That takes each process
+# ten seconds, and seeded examples would change with every commit. It has no setting against it.
+if hasattr(providers, "_EMPTY_CONSTANTS"):
+    providers._get_local_constants = lambda: providers._EMPTY_CONSTANTS
+    providers._get_imported_constants = lambda modules: providers._EMPTY_CONSTANTS
 
 # With ``--dist loadfile`` each file goes to one process; those of this folder go to the same one.
 ONE_DATABASE = "tests/system/cluster/one_database/"
