@@ -212,6 +212,7 @@ def enter(page: Any, key: str, value: str) -> None:
     page.get_by_role("dialog").get_by_role("textbox").last.fill(value)
 
 
+@pytest.mark.slow
 def test_a_correction_keeps_the_type_and_the_work_of_others(page: Any, db: neo4j.Session) -> None:
     db.run("CREATE (:Fix {s: 'fixme', i: 1, f: 0.0 / 0, d: date(), l: [1, 2]})").consume()
 

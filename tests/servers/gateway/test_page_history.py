@@ -113,6 +113,7 @@ def test_conflicts_are_resolved_in_a_branch(page, db):
     box(page.locator("tr", has_text="Reverted on"), load).wait_for()
 
 
+@pytest.mark.slow
 def test_the_merge_of_a_leftover_revert_reports_no_changes(page, db):
     span = {"before": db.bookmark, "after": write(db, "MATCH (i) SET i.name = 'bad'")}
     show_range(page, db, span["after"])
@@ -136,6 +137,7 @@ def rows(page):
     return [text for text in texts if text != "The history begins here."]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("winner", ["restore earlier", "keep later"])
 @pytest.mark.parametrize("later", ["MATCH (i {n: 2})", "MATCH (i {n: 1})"], ids=["new", "other"])
 def test_a_review_decides_only_the_conflicts_that_were_shown(page, db, winner, later):

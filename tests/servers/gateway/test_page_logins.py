@@ -204,6 +204,7 @@ def open_cluster_view(page: Any) -> None:
     page.locator(".server").first.wait_for()
 
 
+@pytest.mark.slow
 def test_polling_with_an_outdated_password_locks_nobody_out(page: Any, db: neo4j.Session) -> None:
     log_in(page, "cy")
     open_cluster_view(page)
@@ -217,6 +218,7 @@ def test_polling_with_an_outdated_password_locks_nobody_out(page: Any, db: neo4j
     log_in(page, "cy", "another one")
 
 
+@pytest.mark.slow
 def test_a_login_that_is_locked_out_ends_and_stops_polling(page: Any) -> None:
     """The first refusals may have come too late for the deadline of their poll."""
     error = {"code": codes.AUTHENTICATION_RATE_LIMIT, "message": "Too many wrong passwords."}

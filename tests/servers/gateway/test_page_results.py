@@ -133,6 +133,7 @@ def test_saved_files_are_the_exporter_s(page: Any, db: rayft.Database, tmp_path:
     assert repr([shown["float"], shown["large"]]) == "[1.0, 9007199254740993]"
 
 
+@pytest.mark.slow
 def test_saving_runs_nothing_again(page: Any, db: rayft.Database) -> None:
     run_query(page, "UNWIND range(1, 1500) AS x CREATE (n:Once {r: rand()}) RETURN n.r AS r")
     in_file = sorted(row["r"] for row in json.loads(saved(page, "JSON")))

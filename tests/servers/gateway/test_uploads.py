@@ -40,6 +40,7 @@ def upload(gateway, user, name, data=PEOPLE, answers=()) -> tuple[int, str]:
         return answer.status, answer.read().decode()
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(
     ("user", "name", "answers", "status", "part"),
     [
@@ -77,6 +78,7 @@ def test_too_many_bad_rows_name_a_tolerance_that_the_page_takes(gateway) -> None
     assert "2 nodes and 0" in tolerating(2)
 
 
+@pytest.mark.slow
 def test_a_vector_of_the_wrong_length_is_warned_of(gateway) -> None:
     script = b"""CREATE VECTOR INDEX FOR (n:V) ON n.e
         OPTIONS {indexConfig: {`vector.dimensions`: 2}}; CREATE (:V {e: [1]});"""
@@ -100,6 +102,7 @@ def test_too_much_is_refused_and_the_next_upload_shows_its_progress(gateway) -> 
     assert '{"progress": {"done": 2, "total": 2}}' in upload(gateway, "ada", "pets.csv")[1]
 
 
+@pytest.mark.slow
 def test_a_script_that_has_stopped_goes_on_when_it_is_corrected(gateway) -> None:
     script = b"CREATE INDEX once FOR (n:Step) ON (n.v);\nCREATE (:Step {v: 1 / %d});\n"
     assert "The script stopped" in upload(gateway, "ada", "steps.cypher", script % 0)[1]

@@ -224,7 +224,17 @@ assert "actors." not in text, [line for line in text.splitlines() if "actors." i
 }
 
 
-@pytest.mark.parametrize("name", PROGRAMS)
+# This program starts one more Ray, which takes as long as all other programs together.
+SLOW_PROGRAM = "beside_a_ray_of_its_own"
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(name, marks=[pytest.mark.slow] if name == SLOW_PROGRAM else [])
+        for name in PROGRAMS
+    ],
+)
 def test_program(database: Cluster, place: Installed, users_ray: str, name: str) -> None:
     joins = "import ray," in PROGRAMS[name] and name != "beside_a_ray_of_its_own"
     place.check(name, PROGRAMS[name], ray=users_ray if joins else "")

@@ -58,7 +58,6 @@ def _last_words(directory: Path) -> str:
 # --- Recovery -------------------------------------------------------------------------------------
 
 
-@pytest.mark.slow  # CI recovers a cluster in test_operator_on_hosts.py
 def test_two_of_three_died_and_the_last_one_goes_on(place: Place) -> None:
     cluster = Cluster(place)
     cluster.start()

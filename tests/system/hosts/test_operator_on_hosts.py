@@ -17,7 +17,7 @@ from tests.system.hosts.database import BOLT_PORT, RPC_PORT, START_SECONDS, Host
 from tests.system.hosts.test_forks_on_hosts import copy, count, data, list_hosts, wait_for_write
 
 pytestmark = [
-    pytest.mark.extended(needs="a real cluster"),
+    pytest.mark.slow,
     pytest.mark.cluster,
     pytest.mark.timeout(1200),
     pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),
@@ -162,7 +162,6 @@ def test_recover_refuses_on_a_restored_host_and_names_the_one_with_the_newest_da
         assert operator.write(3, 0) == written + 1
 
 
-@pytest.mark.slow
 def test_the_recipe_restores_a_cluster_from_snapshots_of_different_ages():
     start, look = (one for one in examples("guides/disks.md", {}) if one.kind == "snapshots")
     with operated() as operator:
@@ -187,7 +186,6 @@ def test_the_recipe_restores_a_cluster_from_snapshots_of_different_ages():
         assert [count(operator.database, host) for host in (1, 2, 3)] == [written] * 3
 
 
-@pytest.mark.slow
 def test_status_names_a_restored_follower_and_its_replacement():
     with operated() as operator:
         rig = operator.rig
@@ -208,7 +206,6 @@ def test_status_names_a_restored_follower_and_its_replacement():
         assert count(operator.database, 3) == written
 
 
-@pytest.mark.slow
 def test_a_survivor_that_refuses_a_new_name_keeps_empty_hosts_from_beginning_a_cluster():
     with operated() as operator:
         operator.start_cluster("--cluster_name=first")
@@ -228,7 +225,6 @@ def test_a_survivor_that_refuses_a_new_name_keeps_empty_hosts_from_beginning_a_c
         assert operator.write(3, 0) == written + 1
 
 
-@pytest.mark.slow
 def test_replaced_volumes_move_to_other_hosts_and_another_name():
     with operated(hosts=6) as operator:
         rig = operator.rig
