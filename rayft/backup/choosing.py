@@ -1,5 +1,20 @@
 """Chooses what to restore from a folder: which cluster, which backup, and how much of the log.
 
+A folder that ``rayft backup --every`` writes holds backups and the archived Raft log. An earlier
+state is rebuilt by replaying that log on a backup. ``restore_source.py`` calls this module in three
+steps:
+
+1. ``backups_of_one_cluster`` lists the usable backups, the oldest first. All other functions take
+   that list as ``names``.
+2. ``latest_points`` or ``points_of_bookmarks`` finds the *point* to restore: a log index, with its
+   time (``LogPoint``). Each Raft *group* of a cluster has its own log, and so its own point. The
+   first group has the number 0, and most clusters have no other.
+3. ``state_at`` replays the logs, and yields the result as an ordinary backup in a temporary file.
+   ``last_state_of_group`` does the same for one lost group.
+
+A *plan* (``RestorePlan``) is one way to reach a point: a backup, and the log files after it. An
+*outline* is a backup's header, list of databases and manifest, without the graphs.
+
 If the folder holds other data that the user may have meant to restore, that is reported. All
 functions raise ``BackupRefused``.
 """
@@ -51,8 +66,8 @@ def backups_by_cluster(location: Location, cluster: str | None) -> dict[str, lis
             f"{location.describe()} contains no backup named like rayft-20261224T060000Z.backup"
         )
     clusters = clusters_of(heads.readable) or {cluster or "": []}
-    chosen = {key: names for key, names in clusters.items() if key.startswith(cluster or "")}
-    if not chosen:
+    matching = {key: names for key, names in clusters.items() if key.startswith(cluster or "")}
+    if not matching:
         raise BackupRefused(
             f"{location.describe()} has no backup of cluster {cluster}. It has:\n"
             f"{_overview(location)}\nChoose one of these"
@@ -61,7 +76,7 @@ def backups_by_cluster(location: Location, cluster: str | None) -> dict[str, lis
     ordered = clusters_of({name: one.head for name, one in outlines.items()})
     return {
         key: with_unreadable(ordered.get(key, ()), {*names, *heads.unreadable} - outlines.keys())
-        for key, names in chosen.items()
+        for key, names in matching.items()
     }
 
 
@@ -93,18 +108,18 @@ def _overview(location: Location) -> str:
 def only_in_older_backups(location: Location, names: Sequence[str]) -> Iterator[str]:
     """Yield messages that name the databases, users and branches found only in older backups."""
     outlines = backup_outlines(location).readable
-    seen = set[str]()
+    in_newer_backups = set[str]()
     for name in filter(outlines.__contains__, reversed(names)):
-        things = {f"the database {record.name}" for record in outlines[name].directory}
+        items = {f"the database {record.name}" for record in outlines[name].directory}
         if manifest := outlines[name].manifest:
-            things.update(["the users"] * manifest.holds.users)
-            things.update(["the branches"] * manifest.holds.branches)
-        if seen and things - seen:
-            yield f"the last backup of {listed(sorted(things - seen))} is {name}"
-        seen |= things
+            items.update(["the users"] * manifest.holds.users)
+            items.update(["the branches"] * manifest.holds.branches)
+        if in_newer_backups and items - in_newer_backups:
+            yield f"the last backup of {listed(sorted(items - in_newer_backups))} is {name}"
+        in_newer_backups |= items
 
 
-def _with_group(location: Location, names: Sequence[str], group: int) -> list[str]:
+def _backups_with_group(location: Location, names: Sequence[str], group: int) -> list[str]:
     """Filter ``names`` to the backups that contain ``group`` or cannot be read."""
     outlines = backup_outlines(location).readable if group else {}
     return [name for name in names if name not in outlines or outlines[name].log_of(group)]
@@ -121,18 +136,20 @@ def last_state_of_group(
     No other group's log is read. The state has branches if the group's last backup has them.
     """
     folder = with_log_of(location, group)
-    names = _with_group(location, names, group)
+    names = _backups_with_group(location, names, group)
     if not names:
         raise BackupRefused(f"no backup in {location.describe()} has group {group}")
     outlines = backup_outlines(location).readable
     manifest = outlines[names[-1]].manifest if names[-1] in outlines else None
     choice = RestoreOptions(branches=bool(manifest and manifest.holds.branches))
-    point = _point(folder, names, group, until) or latest_point(folder, names, choice, group)
-    plans = _plans(folder, names, point, group)
+    point = _point_in_group(folder, names, group, until) or latest_point(
+        folder, names, choice, group
+    )
+    plans = _plans_to_reach(folder, names, point, group)
     # Without a log, use the backup's time, minus the maximum lag of the server that made it.
     end = point.moment if point else plans[0].made - timedelta(seconds=READ_STALENESS_SECONDS_MAX)
     with temporary_file() as file:
-        _write_by_any(folder, plans, end, choice, file)
+        _write_state_by_first_working_plan(folder, plans, end, choice, file)
         yield SavedBackup(file, f"group {group} as of {moment_text(end)}"), end
 
 
@@ -146,9 +163,11 @@ def latest_points(
     additional = newest.directory.catalog.additional_groups if newest else ()
     for group in (FIRST_GROUP, *(one.number for one in additional)):
         try:
-            having = _with_group(location, names, group)
-            if having and (
-                end := latest_point(with_log_of(location, group), having, choice, group, warn)
+            group_backups = _backups_with_group(location, names, group)
+            if group_backups and (
+                end := latest_point(
+                    with_log_of(location, group), group_backups, choice, group, warn
+                )
             ):
                 ends[group] = end
         except BackupRefused as error:
@@ -160,8 +179,8 @@ def points_of_bookmarks(
     location: Location, names: Sequence[str], until: Until
 ) -> dict[int, LogPoint]:
     """Find the points that the bookmarks in ``until`` name, keyed by group."""
-    found = {g: _point(with_log_of(location, g), names, g, until) for g in until.indexes}
-    return {group: point for group, point in found.items() if point is not None}
+    points = {g: _point_in_group(with_log_of(location, g), names, g, until) for g in until.indexes}
+    return {group: point for group, point in points.items() if point is not None}
 
 
 @contextmanager
@@ -185,9 +204,11 @@ def state_at(
             report(of_group(group, text))
 
         folder = with_log_of(location, group)
-        point = points.get(group) or _point(folder, names, group, Until(others_at), say)
-        plans = _plans(folder, names, point, group)
-        for text in _write_by_any(folder, plans, point.moment if point else moment, choice, file):
+        point = points.get(group) or _point_in_group(folder, names, group, Until(others_at), say)
+        plans = _plans_to_reach(folder, names, point, group)
+        for text in _write_state_by_first_working_plan(
+            folder, plans, point.moment if point else moment, choice, file
+        ):
             say(text)
 
     name = f"the state of {moment:%Y-%m-%d %H:%M:%S %Z}"
@@ -217,6 +238,8 @@ def _add_groups(
             except BackupRefused as error:  # the error matters only if the group has a database
                 errors[group] = str(error)
                 continue
+            # Keep this group's backup readable through the open file, and free the path for the
+            # next group.
             opened = files.enter_context(file.open("rb"))
             file.unlink()
             backups[group] = GroupBackup(iter(partial(opened.read, _READ_BYTES), b""))
@@ -234,7 +257,7 @@ def _add_groups(
             joined.writelines(rows)
 
 
-def _point(
+def _point_in_group(
     location: Location,
     names: Sequence[str],
     group: int,
@@ -251,15 +274,16 @@ def _point(
             return point_of_bookmark(location, chains, names, until.indexes[group], group)
         return point_at_moment(location, chains, names, until.moment, group, warn)
     except BackupRefused as error:
+        # Add the first unreadable log file to the message, since it may be the cause.
         raise BackupRefused(". ".join([str(error), *logs.unreadable.values()][:2])) from None
 
 
-def _plans(
+def _plans_to_reach(
     location: Location, names: Sequence[str], point: LogPoint | None, group: int
 ) -> list[RestorePlan]:
     """The plans that restore a group to a point, or without one to its newest backup."""
     if point is None:
-        newest = (_with_group(location, names, group) or names)[-1]
+        newest = (_backups_with_group(location, names, group) or names)[-1]
         return [_plan_without_log(location, newest, group)]
     if plans := plan_restore(chains_of(log_heads(location).readable.items()), names, point):
         return plans
@@ -268,14 +292,15 @@ def _plans(
 
 def _plan_without_log(location: Location, name: str, group: int) -> RestorePlan:
     with damage_refused(name):
-        place = outline_of(location, name).log_of(group)
-    if place is None:
+        position = outline_of(location, name).log_of(group)
+    if position is None:
         raise BackupRefused("that group was created after the last backup")
-    # ``place`` is (cluster id, log index). The plan ends where it begins, so it replays nothing.
-    return RestorePlan(name, place[1], place[1], made_at(name), (), place[0])
+    cluster_id, index = position
+    # The plan ends where it begins, so it replays nothing.
+    return RestorePlan(name, index, index, made_at(name), (), cluster_id)
 
 
-def _write_by_any(
+def _write_state_by_first_working_plan(
     location: Location,
     plans: Sequence[RestorePlan],
     moment: datetime,
@@ -286,20 +311,24 @@ def _write_by_any(
 
     Returns messages for the user.
     """
-    used = ""
+    used_text = ""
     errors = []
     for plan in plans:
         try:
-            index, is_whole = _write_state(location, plan, moment, choice, file)
+            index, has_all_branches = _write_state(location, plan, moment, choice, file)
         except BackupRefused as error:
             errors.append(error)
             continue
-        used = f"used {plan.backup} and the log from there to index {index}"
-        if is_whole:
+        used_text = f"used {plan.backup} and the log from there to index {index}"
+        # If a branch began before this backup, an older backup may be able to rebuild it.
+        if has_all_branches:
             break
-    if not used:
+    if not used_text:
         raise errors[0]
-    return [*(f"{text}. Another backup is used" for text in dict.fromkeys(map(str, errors))), used]
+    return [
+        *(f"{text}. Another backup is used" for text in dict.fromkeys(map(str, errors))),
+        used_text,
+    ]
 
 
 def _write_state(

@@ -2,6 +2,9 @@
 
 A backup is written to a temporary file in the target directory, synced, verified, and only then
 renamed.
+
+``receive_backup`` writes a file, and ``opened_backup`` and ``inspect_backup`` read one. This module
+also defines ``BackupRefused``, the error that the whole package raises.
 """
 
 import os
@@ -87,17 +90,18 @@ def no_temporary_file(error: Exception) -> BackupRefused:
 def inspect_backup(path: Path) -> BackupHead:
     """Verify a backup file's checksums, and return its header. Raises ``BackupRefused``."""
     with opened_backup(path, str(path)) as reader:
-        return _inspected(reader)
+        return _read_head_and_verify(reader)
 
 
 def inspect_file(file: BinaryIO, size: int, name: str) -> BackupHead:
     """Verify an open backup file's checksums, and return its header. ``name`` is for errors."""
     with damage_refused(name):
-        return _inspected(_reader(file, size))
+        return _read_head_and_verify(_reader(file, size))
 
 
-def _inspected(reader: FileReader) -> BackupHead:
+def _read_head_and_verify(reader: FileReader) -> BackupHead:
     head = read_backup_head(reader)
+    # Reading the stream to its end verifies every checksum.
     for _ in reader.stream():
         pass
     return head

@@ -2,6 +2,10 @@
 
 They are code, so a cluster takes them only over a connection that may register functions. It stores
 them without loading them, and runs them only on servers that allow functions.
+
+These are the user-defined functions that programs have registered for use in Cypher. A restore
+calls ``SavedFunctions.check`` before it changes anything, and then ``restore``. A standby calls
+``restore`` whenever the source's functions have changed.
 """
 
 from collections.abc import Callable, Mapping
@@ -26,6 +30,8 @@ class SavedFunctions:
     """Restores a backup's registered functions into a cluster.
 
     With ``replace``, they overwrite functions of the same name.
+
+    ``registrations`` maps each function's name to its serialized form.
     """
 
     def __init__(

@@ -1,6 +1,15 @@
 """Archives the log of each Raft group other than the first, in a subfolder ``group_N``.
 
+A cluster may spread its databases over several Raft groups, each with its own log. The first group
+has the number 0, and the others are *additional groups*. ``rayft backup --every`` runs one
+``ClusterArchiver``, which fills a folder like this::
+
+    rayft-20261224T060000Z.backup                          all groups
+    rayft-20261224T060000Z-0000000000000042.log            the log of group 0
+    group_1/rayft-20261224T060000Z-0000000000000017.log    the log of group 1
+
 All logs continue from the same backups, whose manifests have an index for each group.
+``with_log_of`` lets code that knows only one log read or write that of any group.
 """
 
 import posixpath
@@ -40,6 +49,7 @@ class _WithGroupLog:
         return getattr(self._location, name)
 
     def _path(self, name: str) -> str:
+        """The path of a file: log files are in the group's subfolder, and backups are not."""
         return posixpath.join(self._folder, name) if log_names([name]) else name
 
     def log_names(self) -> list[str]:
@@ -94,6 +104,7 @@ class ClusterArchiver(LogArchiver):
 
     @property
     def archived_until(self) -> float:
+        """The time up to which the logs of all groups are archived, in seconds since 1970."""
         return min([super().archived_until, *(a.archived_until for a in self._additional.values())])
 
     def start(self) -> None:
@@ -112,14 +123,17 @@ class ClusterArchiver(LogArchiver):
         super().turn()
         with self._additional_lock:
             with suppress(BackupRefused):  # the archivers report an unreachable cluster
-                known = self._additional
+                previous = self._additional
                 groups = list(self._additional_groups())
-                self._additional = {group: known.get(group) or self._add(group) for group in groups}
-                for group in known.keys() - groups:
-                    known[group].abandon()
+                self._additional = {
+                    group: previous.get(group) or self._add_archiver(group) for group in groups
+                }
+                for group in previous.keys() - groups:
+                    previous[group].abandon()
             self.wants_backup |= any(one.wants_backup for one in self._additional.values())
 
-    def _add(self, group: int) -> LogArchiver:
+    def _add_archiver(self, group: int) -> LogArchiver:
+        """Create the archiver of a new group, and let it archive once."""
         # This log is archived without password hashes, because a restore takes its users from the
         # first group.
         archiver = LogArchiver(
@@ -142,6 +156,7 @@ class ClusterArchiver(LogArchiver):
                 archiver.before_backup()
 
     def backup_made(self, name: str, made: BackupHead) -> str:
+        """Link each group's log to the new backup ``name``. Returns the first group's result."""
         with self._additional_lock, damage_refused(name):
             states = outline_of(self._location, name).groups if self._additional else ()
             indexes = {state.number: state.index for state in states}

@@ -17,7 +17,7 @@ class JobProgress:
     """The state of one backup job. A ``JobReporter`` thread reads it, and tells the cluster.
 
     ``first`` has the job's kind, name and first state. A job ``is_single`` if it makes one backup
-    and ends. Its start then tells the cluster the rhythm of whatever runs it.
+    and ends, as under cron. The cluster then learns from the start times how often it runs.
     """
 
     def __init__(
@@ -35,7 +35,8 @@ class JobProgress:
 
     def report(self) -> JobReport:
         """Return the job's report, with its durations measured up to now."""
-        (report, succeeded_at), now = self._state, self._clock()
+        report, succeeded_at = self._state
+        now = self._clock()
         return structs.replace(
             report,
             success_seconds=None if succeeded_at is None else min(now - succeeded_at, SECONDS_MAX),

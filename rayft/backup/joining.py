@@ -10,6 +10,10 @@ none. If it is in two, the copy with the higher move count is used. If it is in 
 asked again.
 
 A *denial* is a DENY privilege. A database's *move count* says how often it has changed its group.
+
+``cluster_rows`` does all this for a running cluster. ``join`` only merges, and also serves a
+restore that has replayed each group's log (``choosing.py``). A *directory* is a list of databases
+(``DatabaseDirectory``), and its *catalog* lists the groups.
 """
 
 import time
@@ -45,11 +49,11 @@ _ANSWER = "the server's answer"
 Begin = Callable[[int, dict[str, Any]], AbstractContextManager[Iterable[bytes]]]
 
 
-class _Unsettled(BackupRefused):
+class _Inconsistent(BackupRefused):
     """The groups' backups are inconsistent with each other, but a retry may succeed."""
 
 
-class GroupMissing(_Unsettled):
+class GroupMissing(_Inconsistent):
     """A database belongs to a group whose backup is missing."""
 
     def __init__(self, record: DatabaseRecord) -> None:
@@ -62,15 +66,22 @@ class GroupUnavailable(BackupRefused):
 
 
 class GroupBackup:
-    """One group's backup, read up to the start of its graphs. Raises ``CorruptionError``."""
+    """One group's backup, read up to the start of its graphs. Raises ``CorruptionError``.
+
+    ``directory`` has all databases of the cluster, as this group knows them. ``saved`` has those
+    whose graphs are in this backup. ``pieces`` yields the unread rest of the backup, and ``state``
+    is the group's position in its log.
+    """
 
     def __init__(self, rows: Iterable[bytes]) -> None:
         outline, self.pieces = read_pieces(read_in_order(rows))
         head = outline.head
         manifest = outline.manifest
         if not isinstance(head, DatabasesHead) or manifest is None or len(manifest.groups) != 1:
-            raise _Unsettled("a new group has not received the cluster's list of databases yet")
-        self.head, self.manifest, self.saved = head, manifest, outline.directory
+            raise _Inconsistent("a new group has not received the cluster's list of databases yet")
+        self.head = head
+        self.manifest = manifest
+        self.saved = outline.directory
         (self.state,) = manifest.groups
         self.directory = DatabaseDirectory.decode(self.state.directory)
 
@@ -87,7 +98,8 @@ def cluster_rows(
         with damage_refused(_ANSWER), ExitStack() as results:
             # Ask the first group which groups exist. If it is alone, its answer is the backup.
             with begin(FIRST_GROUP, {"joins": True}) as answer:
-                rows, first_rows = iter(answer), list[bytes]()
+                rows = iter(answer)
+                first_rows: list[bytes] = []
                 catalog = read_outline(
                     read_in_order(_recording(rows, first_rows))
                 ).directory.catalog
@@ -97,26 +109,32 @@ def cluster_rows(
             # Otherwise read the outline of every group's backup, that of the first group last.
             numbers = [group.number for group in reversed(catalog.groups)]
             try:
-                backups = {}
-                for number in [n for n in numbers if n not in (missing or ())]:
-                    try:
-                        backups[number] = GroupBackup(
-                            results.enter_context(begin(number, {"group": number}))
-                        )
-                    except GroupUnavailable as error:
-                        if missing is None:
-                            raise
-                        missing[number] = str(error)
+                backups = _begin_in_groups(begin, numbers, results, missing)
                 _check_first_is_newest(backups)
                 _check_none_left_out(backups)
                 joined = join(backups, missing=missing or ())
-            except _Unsettled:
+            except _Inconsistent:
                 if attempt == ATTEMPTS_MAX:
                     raise
             else:
                 yield from joined
                 return
         pause(PAUSE_SECONDS)
+
+
+def _begin_in_groups(
+    begin: Begin, numbers: Sequence[int], results: ExitStack, missing: dict[int, str] | None
+) -> dict[int, GroupBackup]:
+    """Start a backup in each of the groups ``numbers``. ``results`` keeps their answers open."""
+    backups = {}
+    for number in [n for n in numbers if n not in (missing or ())]:
+        try:
+            backups[number] = GroupBackup(results.enter_context(begin(number, {"group": number})))
+        except GroupUnavailable as error:
+            if missing is None:
+                raise
+            missing[number] = str(error)
+    return backups
 
 
 def _recording(rows: Iterator[bytes], seen: list[bytes]) -> Iterator[bytes]:
@@ -130,7 +148,7 @@ def _check_first_is_newest(backups: Mapping[int, GroupBackup]) -> None:
     """Raise if another group knows a newer catalog than the first group's backup has."""
     version = backups[FIRST_GROUP].directory.catalog.version
     if any(backup.directory.catalog.version > version for backup in backups.values()):
-        raise _Unsettled(
+        raise _Inconsistent(
             "the server that answers for the first group is behind. Use another server"
         )
 
@@ -150,14 +168,14 @@ def _check_none_left_out(backups: Mapping[int, GroupBackup]) -> None:
             if listed is not None and listed.created_ms == record.created_ms:
                 continue
             if backup.directory.catalog.cluster_id != first.catalog.cluster_id:
-                raise _Unsettled(
+                raise _Inconsistent(
                     f"group {group} has the database {record.name}, but the first group has lost "
                     "its record of that database in a recovery. Back up each database separately "
                     "with --database"
                 )
             namesake = first.named(record.name)
             if namesake is not None and _newest_copy(namesake, backups) is None:
-                raise _Unsettled(f"the database {record.name} is being replaced")
+                raise _Inconsistent(f"the database {record.name} is being replaced")
 
 
 def join(
@@ -175,7 +193,7 @@ def join(
         try:
             if (held := _newest_copy(listed, backups)) is not None:
                 records.append(_with_own_fields(listed, held))
-        except _Unsettled as error:
+        except _Inconsistent as error:
             if isinstance(error, GroupMissing) and error.group in missing:
                 continue
             if not only or only.lower() in listed.names:
@@ -196,7 +214,7 @@ def join(
         (groups[one.number if one.parent is None else one.parent], one.number)
         for one in graph_records(directory, manifest)
     ]
-    return write_pieces(head, directory, manifest, _in_order(backups, graphs))
+    return write_pieces(head, directory, manifest, _merged_pieces(backups, graphs))
 
 
 def _newest_copy(
@@ -208,23 +226,28 @@ def _newest_copy(
         found = filter(None, (one.numbered(listed.number) for one in directories))
         return max(found, key=lambda record: record.move_count, default=None)
 
-    # ``placed`` says which group should have the database, ``there`` is that group's own record of
-    # it, and ``saved`` is the newest record that comes with a graph.
-    placed = newest(backup.directory for backup in backups.values()) or listed
-    if placed.group not in backups:
-        raise GroupMissing(placed)
-    holder = backups[placed.group].directory
-    there = holder.numbered(listed.number)
-    if there is None and holder.catalog.version > backups[FIRST_GROUP].directory.catalog.version:
+    # ``latest_record`` says which group should hold the database. ``saved`` is the newest record
+    # that comes with a graph.
+    latest_record = newest(backup.directory for backup in backups.values()) or listed
+    if latest_record.group not in backups:
+        raise GroupMissing(latest_record)
+    holders_directory = backups[latest_record.group].directory
+    holders_record = holders_directory.numbered(listed.number)
+    if (
+        holders_record is None
+        and holders_directory.catalog.version > backups[FIRST_GROUP].directory.catalog.version
+    ):
         return None  # the database was dropped after the end of the first group's archived log
     saved = newest(backup.saved for backup in backups.values())
     # A copy that was saved before the last move would lack writes.
-    if there is not None and there.group == placed.group:
-        saved = saved if saved is not None and saved.move_count >= there.move_count else None
-    if saved is None and (there is not None or placed.move_count):
-        raise _Unsettled(
-            f"the database {listed.name} is moving to group {placed.group}, and no group has it "
-            "at this moment"
+    if holders_record is not None and holders_record.group == latest_record.group:
+        saved = (
+            saved if saved is not None and saved.move_count >= holders_record.move_count else None
+        )
+    if saved is None and (holders_record is not None or latest_record.move_count):
+        raise _Inconsistent(
+            f"the database {listed.name} is moving to group {latest_record.group}, and no group "
+            "has it at this moment"
         )
     return saved
 
@@ -236,6 +259,7 @@ def _with_own_fields(record: DatabaseRecord, held: DatabaseRecord) -> DatabaseRe
 
 
 def _manifest(backups: Mapping[int, GroupBackup], directory: DatabaseDirectory) -> Manifest:
+    """The manifest of the joined backup, with each branch taken from its parent's group."""
     groups = {record.number: record.group for record in directory}
     branches = (
         branch
@@ -252,7 +276,7 @@ def _manifest(backups: Mapping[int, GroupBackup], directory: DatabaseDirectory) 
     )
 
 
-def _in_order(
+def _merged_pieces(
     backups: Mapping[int, GroupBackup], graphs: Sequence[tuple[int, int]]
 ) -> Iterator[tuple[int | None, bytes]]:
     """Merge the groups' backup streams: yield all data blocks first, then each graph's own bytes.
@@ -262,7 +286,7 @@ def _in_order(
     """
     # For each graph, the (offset, size) of its pieces in a temporary file. A piece without a
     # database number is part of the data blocks, and is yielded at once.
-    places: dict[tuple[int, int], list[tuple[int, int]]] = {graph: [] for graph in graphs}
+    spans_by_graph: dict[tuple[int, int], list[tuple[int, int]]] = {graph: [] for graph in graphs}
     with temporary_file() as path, path.open("w+b") as file:
         for row in zip_longest(*(backup.pieces for backup in backups.values())):
             for group, piece in zip(backups, row, strict=True):
@@ -271,11 +295,11 @@ def _in_order(
                 number, data = piece
                 if number is None:
                     yield piece
-                elif (group, number) in places:
-                    places[group, number].append((file.tell(), file.write(data)))
-        for (group, number), found in places.items():
-            if not found:
+                elif (group, number) in spans_by_graph:
+                    spans_by_graph[group, number].append((file.tell(), file.write(data)))
+        for (group, number), spans in spans_by_graph.items():
+            if not spans:
                 raise BackupRefused(f"group {group} has not sent all of its graphs")
-            for offset, size in found:
+            for offset, size in spans:
                 file.seek(offset)
                 yield number, file.read(size)

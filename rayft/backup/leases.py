@@ -11,6 +11,9 @@ without a renewal. Where files cannot be deleted, a lease is released by emptyin
 
 A program whose clock is wrong takes a live lease for an expired one. So a backup checks at its end
 that nothing it needs is deleted or marked for deletion (``incremental.py``).
+
+``schedule.py`` holds a ``Lease`` while it makes a backup and deletes old ones. *Pruning* frees the
+data that no backup needs (``pruning.py``). To *doom* a file is to mark it for deletion.
 """
 
 import random
@@ -32,6 +35,7 @@ from rayft.backup.locations import Location
 
 LIFE_SECONDS = 3_600.0
 RENEW_SECONDS = 60.0
+# A new name sorts after the existing names that are at most this far in the future.
 _AHEAD_MAX = timedelta(minutes=1)
 _NAME = re.compile(r"rayft-[0-9a-f]{16}\.lease")
 
@@ -83,12 +87,13 @@ class Lease:
         """Reserve an unused backup name whose timestamp is ``moment`` or slightly later."""
         # An earlier backup may have been given a timestamp in the future. The new name must sort
         # after it.
-        taken = map(made_at, self.location.names())
-        moment = max([moment, *(one for one in taken if one - moment < _AHEAD_MAX)])
+        existing_times = map(made_at, self.location.names())
+        moment = max([moment, *(one for one in existing_times if one - moment < _AHEAD_MAX)])
         while True:
             name = name_at(moment)
             self._announce(structs.replace(self._intent, backup=name))
             if any(other.backup == name for other in self._others().values()):
+                # A random step keeps two programs from choosing the same name again.
                 moment += timedelta(seconds=random.randint(1, 3))  # noqa: S311
             elif self.location.exists(name):
                 moment += timedelta(seconds=1)

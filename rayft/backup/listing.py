@@ -5,6 +5,11 @@ one has started at its address. A backup's header names the cluster in which its
 that id survives a restore. A log file names the cluster that wrote it, and the backup that it
 continues from. Backups of one chosen database count as a cluster of their own
 (``BackupHead.series``).
+
+``backup_heads``, ``backup_outlines`` and ``log_heads`` are the entry points, for restores and for
+retention. A *head* is a file's header. An *outline* (``BackupContents``) adds a backup's list of
+databases and its manifest. A backup's *rank* is the number that orders it in its folder
+(``order.py``).
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -47,9 +52,9 @@ def backup_heads(location: Location) -> Heads[BackupHead]:
 
 def backup_outlines(location: Location) -> Heads[BackupContents]:
     """Read the header, database list and manifest of a location's backups, the oldest first."""
-    found = _read_heads(location, location.names(), partial(outline_of, location))
+    outlines = _read_heads(location, location.names(), partial(outline_of, location))
     return Heads(
-        {name: found.readable[name] for name in in_order(found.readable)}, found.unreadable
+        {name: outlines.readable[name] for name in in_order(outlines.readable)}, outlines.unreadable
     )
 
 
@@ -70,6 +75,7 @@ def outline_of(location: Location, name: str) -> BackupContents:
 
 
 def _reader(location: Location, name: str) -> FileReader:
+    """A reader that fetches the start of a backup once, and any later bytes on demand."""
     start = location.read(name, HEAD_BYTES_MAX)
 
     def read(offset: int, size: int) -> bytes:
@@ -92,6 +98,7 @@ def log_heads(location: Location) -> Heads[LogHead]:
 def _read_heads[Head](
     location: Location, names: Sequence[str], read_head: Callable[[str], Head]
 ) -> Heads[Head]:
+    """Call ``read_head`` for each name in parallel, and sort the files by success and failure."""
     heads: Heads[Head] = Heads({}, {})
     with ThreadPool(READS_AT_ONCE) as pool:
         reads = [pool.submit(read_head, name) for name in names]

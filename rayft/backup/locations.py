@@ -1,6 +1,9 @@
 """Where backups are kept: a directory of this machine, or a folder at a URL (``remote.py``).
 
 A file gets its final name only when it is complete. A backup is also read back and verified first.
+
+``Location`` is the interface that the rest of the package uses. ``location_of`` and ``resolve``
+make one from the path or URL that the user has given.
 """
 
 import os
@@ -67,7 +70,7 @@ def resolve(text: str) -> tuple[Location, str]:
     if "://" in text:
         return RemoteFolder(text).resolve()
     path = Path(text).expanduser()
-    with _refusing(path):
+    with _os_errors_refused(path):
         if text.endswith("/") or path.is_dir():
             return _LocalDirectory(path), ""
     return _LocalDirectory(path.parent), path.name
@@ -89,13 +92,13 @@ class _LocalDirectory:
         return log_names(self._list())
 
     def _list(self) -> list[str]:
-        with _refusing(self._path):
+        with _os_errors_refused(self._path):
             self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
             return own_names(self._path)
 
     def sizes(self, folder: str = "") -> dict[str, int]:
         found = {}
-        with _refusing(self._path / folder), suppress(FileNotFoundError):
+        with _os_errors_refused(self._path / folder), suppress(FileNotFoundError):
             for path in own_paths(self._path / folder):
                 with suppress(FileNotFoundError):  # another program has just removed it
                     if stat.S_ISREG((status := path.stat()).st_mode):
@@ -103,7 +106,7 @@ class _LocalDirectory:
         return found
 
     def exists(self, name: str) -> bool:
-        with _refusing(self._path / name):
+        with _os_errors_refused(self._path / name):
             return (self._path / name).exists()
 
     def receive(self, name: str, rows: Iterable[bytes], progress: ShowProgress) -> BackupHead:
@@ -115,7 +118,7 @@ class _LocalDirectory:
     def write(self, name: str, data: bytes) -> None:
         path = self._path / name
         temporary = path.with_name(f"{path.name}.part")
-        with _refusing(path):
+        with _os_errors_refused(path):
             make_directories(path.parent)
             try:
                 flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
@@ -129,17 +132,17 @@ class _LocalDirectory:
                 temporary.unlink(missing_ok=True)
 
     def read(self, name: str, size: int | None = None, offset: int = 0) -> bytes:
-        with _refusing(self._path / name), (self._path / name).open("rb") as file:
+        with _os_errors_refused(self._path / name), (self._path / name).open("rb") as file:
             file.seek(offset)
             return file.read(-1 if size is None else size)
 
     def remove(self, name: str) -> None:
-        with _refusing(self._path / name):
+        with _os_errors_refused(self._path / name):
             (self._path / name).unlink(missing_ok=True)
 
 
 @contextmanager
-def _refusing(path: Path) -> Iterator[None]:
+def _os_errors_refused(path: Path) -> Iterator[None]:
     try:
         yield
     except OSError as error:

@@ -1,5 +1,10 @@
 """Archives the Raft log next to the backups, for ``rayft backup --every``.
 
+The archived log lets a restore reach any moment between two backups. ``start`` runs a thread that
+calls ``turn`` every few seconds. The backup schedule calls ``before_backup`` and ``backup_made``
+around each backup, and makes an extra backup when ``wants_backup`` is set. A *chain* is a sequence
+of log files without a gap, and a *denial* is a DENY privilege.
+
 ``LogArchiver`` fetches new committed entries from the cluster's leader, and appends them to the
 newest log file. Each append rewrites that file. A new file begins when the current one is large
 enough, or when a backup is made. All servers have the same entries at the same indexes, so
@@ -56,12 +61,12 @@ from rayft.graph.errors import CorruptionError
 # The archiving interval. If the cluster and the archiver's host fail together, the transactions
 # since the last run are lost.
 INTERVAL_SECONDS = 10.0
-LAST_TURN_SECONDS_MAX = 5.0
+LAST_TURN_SECONDS_MAX = 5.0  # how long ``stop`` waits for the last entries to be archived
 # A new log file begins at this size, because each append rewrites the whole file.
 FILE_BYTES = 1 * 2**20
 # The limit on the entries that are buffered in memory before they are written.
 WAITING_BYTES = 16 * 2**20
-SECTION_BYTES = 4 * 2**20
+SECTION_BYTES = 4 * 2**20  # a log file consists of sections, each with entries of about this size
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,11 +74,13 @@ class AnswerOfLog:
     """The row with which the leader answers ``BACKUP LOG``."""
 
     cluster_id: str
-    begin: int
-    entries: bytes | None
+    begin: int  # the log index after which a new chain would begin
+    entries: bytes | None  # None if the log cannot be continued from the requested index
 
 
-# Runs ``BACKUP LOG`` with the arguments (after, archived, archived_ms). Raises ``BackupRefused``.
+# Runs ``BACKUP LOG`` with the arguments (after, archived, archived_ms): it asks for the entries
+# after the index ``after``, or for none with -1, and tells the leader the index and the time up to
+# which the log is archived. Raises ``BackupRefused``.
 AskLog = Callable[[int, int, int], AnswerOfLog]
 # A context within which a job's progress is reported to its cluster.
 ReportedJob = AbstractContextManager[JobProgress | None]
@@ -97,7 +104,7 @@ class LogArchiver:
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
     ) -> None:
         self._location = location
-        self._ask = ask
+        self._ask_log = ask
         self._report = report
         self._with_passwords = with_passwords
         self._job = job or nullcontext()
@@ -107,15 +114,17 @@ class LogArchiver:
         self._thread: threading.Thread | None = None
         self._has_finished = False  # whether that thread has archived the last entries
         self._head: LogHead | None = None  # the header of the file that is being written
-        self._name = ""
-        self._sections: list[bytes] = []
-        self._fresh: list[Entry] = []  # entries that are fetched but not yet written
-        self._trouble = ""
+        self._name = ""  # the name of that file
+        self._sections: list[bytes] = []  # the sections that the file has so far
+        self._unwritten: list[Entry] = []  # entries that are fetched but not yet written
+        self._last_error = ""  # why the last attempt failed; empty if it succeeded
         self._latest_ms = 0  # the proposal time of the last archived entry
         # Whether the archived log continues from the backup in progress: the cluster answered when
         # that backup began, and no new chain of log files has begun since.
-        self._connects = False
-        self._unconnected = False  # the archived log does not continue from the newest backup
+        self._can_link_backup = False
+        self._newest_backup_is_unlinked = (
+            False  # the archived log does not continue from the newest backup
+        )
         self._reset_index = 0  # the index of the newest entry that has reset or restored a database
         self.wants_backup = False  # nothing can be restored from this log until a backup exists
 
@@ -134,16 +143,16 @@ class LogArchiver:
 
         def work() -> None:
             with self._job as progress:
-                self._show(progress)
+                self._publish_progress(progress)
                 is_last = False
                 while not is_last:
                     is_last = self._stopped.wait(INTERVAL_SECONDS)
                     self.turn()
-                    self._show(progress)
+                    self._publish_progress(progress)
                 with self._lock, suppress(BackupRefused):
                     # Report the final archived index, so that no erasure keeps waiting for the
                     # archiver.
-                    self._ask(-1, self.archived, self._latest_ms)
+                    self._ask_log(-1, self.archived, self._latest_ms)
                 self._has_finished = True
 
         self._thread = threading.Thread(
@@ -151,9 +160,9 @@ class LogArchiver:
         )
         self._thread.start()
 
-    def _show(self, progress: JobProgress | None) -> None:
-        if progress is not None and self._trouble:
-            progress.fail(self._trouble)
+    def _publish_progress(self, progress: JobProgress | None) -> None:
+        if progress is not None and self._last_error:
+            progress.fail(self._last_error)
         elif progress is not None:
             progress.succeed(JobState.RUNNING)
 
@@ -176,23 +185,24 @@ class LogArchiver:
         """Archive the entries committed so far. A failure is reported once, and retried."""
         with self._lock:
             try:
-                self._follow()
+                self._fetch_and_write()
             except Exception as error:  # the thread must survive any error
                 text = str(error).rstrip(".") or type(error).__name__
-                if text != self._trouble:
+                if text != self._last_error:
                     self._report(f"the log is not archived at present: {text}")
-                self._trouble = text
+                self._last_error = text
                 return
-            if self._trouble:
+            if self._last_error:
                 self._report("the log is archived again")
-            self._trouble = ""
-            self.wants_backup |= self._unconnected or self._reset_index > self._written.backup_index
+            self._last_error = ""
+            is_reset_since_backup = self._reset_index > self._current_head.backup_index
+            self.wants_backup |= self._newest_backup_is_unlinked or is_reset_since_backup
 
     def before_backup(self) -> None:
         """Check which cluster answers now, so that no backup is linked to another cluster's log."""
         self.turn()
         with self._lock:
-            self._connects = not self._trouble
+            self._can_link_backup = not self._last_error
 
     def backup_made(self, name: str, made: BackupHead) -> str:
         """Link the archived log to a new backup, made by a server that had applied ``archived``.
@@ -202,8 +212,8 @@ class LogArchiver:
         """
         with self._lock:
             self.wants_backup = False
-            self._unconnected = not self._connects
-            if self._head is None or self._unconnected:
+            self._newest_backup_is_unlinked = not self._can_link_backup
+            if self._head is None or self._newest_backup_is_unlinked:
                 return ""
             try:
                 self._write()
@@ -216,19 +226,20 @@ class LogArchiver:
                 self._write(even_if_empty=True)
             except BackupRefused as error:  # the next log file will name the backup
                 self._report(f"the log is not archived at present: {error}")
-            return self._written.cluster_id
+            return self._current_head.cluster_id
 
     def backup_missed(self) -> None:
         """Record that the new backup lacks this log's group.
 
         Another backup is requested when the group is reachable again.
         """
-        self.wants_backup, self._unconnected = False, bool(self._trouble)
+        self.wants_backup = False
+        self._newest_backup_is_unlinked = bool(self._last_error)
 
     @property
     def is_failing(self) -> bool:
         """Whether the last attempt to archive the log has failed."""
-        return bool(self._trouble)
+        return bool(self._last_error)
 
     def skip_backup(self) -> None:
         """Record that the archived log will not be linked to the backup that begins now.
@@ -236,36 +247,37 @@ class LogArchiver:
         While archiving fails, this is called instead of ``before_backup``, which would wait for a
         leader.
         """
-        self._connects = False
+        self._can_link_backup = False
 
     # ----------------------------------------------------------------- following
 
-    def _follow(self) -> None:
+    def _fetch_and_write(self) -> None:
         """Fetch new entries from the leader and write them, until the leader has no more."""
         if self._head is None:
             self._resume()
         self._write()  # retry entries whose write has failed
         while True:
-            head = self._written
-            after = self._fresh[-1].index if self._fresh else head.last
-            answer = self._ask(after, head.last, self._latest_ms)
+            head = self._current_head
+            after = self._unwritten[-1].index if self._unwritten else head.last
+            answer = self._ask_log(after, head.last, self._latest_ms)
             if answer.entries is None or answer.cluster_id != head.cluster_id:
+                # The log does not continue where the archive ends.
                 self._write()
-                self._begin(answer)
+                self._begin_chain(answer)
                 continue
             entries = list(decode_entries(answer.entries))
             if entries and entries[0].index != after + 1:
                 raise CorruptionError(
                     f"log entry {after + 1} was requested, but the server sent a different one"
                 )
-            self._fresh += entries
-            if not entries or sum(len(entry.data) for entry in self._fresh) >= WAITING_BYTES:
+            self._unwritten += entries
+            if not entries or sum(len(entry.data) for entry in self._unwritten) >= WAITING_BYTES:
                 self._write()
             if not entries:
                 return
 
     @property
-    def _written(self) -> LogHead:
+    def _current_head(self) -> LogHead:
         """The header of the current log file, which must have been begun."""
         assert self._head is not None
         return self._head
@@ -274,7 +286,7 @@ class LogArchiver:
         """Resume after the newest log file, if there is one."""
         names = self._location.log_names()
         if not names:
-            self._begin(self._ask(-1, 0, 0))
+            self._begin_chain(self._ask_log(-1, 0, 0))
             return
         try:
             last = read_log_head(self._location.read(names[-1], HEAD_BYTES_MAX))
@@ -287,7 +299,7 @@ class LogArchiver:
         self.wants_backup = not last.backup
         self._next_file(last)
 
-    def _begin(self, answer: AnswerOfLog) -> None:
+    def _begin_chain(self, answer: AnswerOfLog) -> None:
         """Begin a new chain of log files at the log's current position."""
         if self._head is not None:
             since = datetime.fromtimestamp(self._latest_ms // 1000, UTC)
@@ -301,8 +313,8 @@ class LogArchiver:
                 f"{since:%Y-%m-%d %H:%M:%S} UTC and the next backup can be restored. That backup "
                 "is made now"
             )
-        self._fresh = []
-        self._connects = False
+        self._unwritten = []
+        self._can_link_backup = False
         self._reset_index = 0
         self._latest_ms = int(self._now().timestamp() * 1000)
         self.wants_backup = True
@@ -326,14 +338,20 @@ class LogArchiver:
         If the write fails, they stay buffered. Waiting for complete commands keeps a staged write
         set in the same file as its transaction.
         """
-        end = whole_count(self._fresh)
-        if not end and not even_if_empty:
+        complete_count = whole_count(self._unwritten)
+        if not complete_count and not even_if_empty:
             return
-        ready = self._fresh[:end] if self._with_passwords else _without_passwords(self._fresh[:end])
-        head = _with_entries(self._written, ready)
-        sections = self._sections + [pack(data) for data in _pieces(ready)]
+        ready = (
+            self._unwritten[:complete_count]
+            if self._with_passwords
+            else _without_passwords(self._unwritten[:complete_count])
+        )
+        head = _with_entries(self._current_head, ready)
+        sections = self._sections + [pack(data) for data in _encoded_sections(ready)]
         self._location.write(self._name, write_log_file(head, sections))
-        self._head, self._sections, self._fresh = head, sections, self._fresh[end:]
+        self._head = head
+        self._sections = sections
+        self._unwritten = self._unwritten[complete_count:]
         for command in CommandAssembler().of(ready):
             self._latest_ms = command.time_ms or self._latest_ms
             if _needs_backup(command.payload):
@@ -353,16 +371,23 @@ def _needs_backup(payload: bytes) -> bool:
 def _without_passwords(entries: list[Entry]) -> list[Entry]:
     """Blank the password hashes in the entries of complete commands. A hash may span entries."""
     entries = entries.copy()
-    places = []
-    for place, entry in enumerate(entries):
+    # A large command is split into FRAGMENT entries and a last COMMAND entry. Blanking keeps the
+    # length, so the result is cut at the same offsets again.
+    command_positions = []
+    for position, entry in enumerate(entries):
         if entry.kind in (EntryKind.FRAGMENT, EntryKind.COMMAND):
-            places.append(place)
+            command_positions.append(position)
         if entry.kind in (EntryKind.COMMAND, EntryKind.NOOP):
-            if places and class_of(entries[places[0]].data) in (UsersChanged, StateCopied):
-                data = BytesIO(blank_hashes(b"".join(entries[one].data for one in places)))
-                for one in places:
+            if command_positions and class_of(entries[command_positions[0]].data) in (
+                UsersChanged,
+                StateCopied,
+            ):
+                data = BytesIO(
+                    blank_hashes(b"".join(entries[one].data for one in command_positions))
+                )
+                for one in command_positions:
                     entries[one] = entries[one]._replace(data=data.read(len(entries[one].data)))
-            places = []
+            command_positions = []
     return entries
 
 
@@ -381,7 +406,7 @@ def _with_entries(head: LogHead, entries: list[Entry]) -> LogHead:
     )
 
 
-def _pieces(entries: list[Entry]) -> list[bytes]:
+def _encoded_sections(entries: list[Entry]) -> list[bytes]:
     """Encode entries in pieces that each fit one section of a log file."""
     pieces: list[bytes] = []
     start = size = 0

@@ -3,6 +3,10 @@
 ``rayft backup`` and ``Database.backup`` both use this module. The servers stream the backup through
 a client connection. ``files.py`` writes and verifies a file, and ``incremental.py`` stores only the
 blocks that a folder lacks.
+
+``BackupMaker.once`` makes one backup, and ``BackupMaker.schedule`` prepares repeated ones. A
+cluster may have several Raft *groups*, each with some of the databases; ``joining.py`` makes one
+backup of their answers. The *head* that the functions return is the backup's header.
 """
 
 from collections.abc import Generator, Iterable, Iterator
@@ -99,7 +103,8 @@ class BackupMaker:
         self._options = options
         self._output = output
         self._repeats = repeats
-        self._missing: dict[int, str] = {}  # the groups that the last backup lacks, and why
+        self._missing_groups: dict[int, str] = {}  # the groups that the last backup lacks, and why
+        # The parts that each backup is to hold besides the graphs.
         self.wanted = BackupRequest.of_choices(
             options.users,
             options.branches is not False,
@@ -107,6 +112,7 @@ class BackupMaker:
             is_whole=not options.only,
         )
         self.start = BackupStart()
+        # set by the caller if the log is archived, too
         self.archiver: ClusterArchiver | None = None
 
     def once(self, location: Location, name: str) -> BackupHead:
@@ -114,11 +120,11 @@ class BackupMaker:
         if name:
             force = self._options.force
             self.start.is_refused = not force and location.exists(name)
-            with closing(self._rows(self.wanted)) as rows:
+            with closing(self._stream_backup(self.wanted)) as rows:
                 return into_file(location, name, rows, self._output, force=force)
         head = self.schedule(location).once()
-        if self._missing:
-            raise IncompleteBackup(self._omission())
+        if self._missing_groups:
+            raise IncompleteBackup(self._missing_groups_text())
         return head
 
     def schedule(self, location: Location, **more: Any) -> BackupSchedule:
@@ -129,44 +135,49 @@ class BackupMaker:
             self._options.keep,
             report=self._output.warn,
             forget_dropped=self._options.forget_dropped,
-            omission=self._omission,
+            omission=self._missing_groups_text,
             archiver=self.archiver,
             **more,
         )
 
-    def _omission(self) -> str:
+    def _missing_groups_text(self) -> str:
         """Say which groups the last backup lacks; empty if it has all."""
-        groups = listed([*map(str, self._missing)])
+        groups = listed([*map(str, self._missing_groups)])
         return groups and f"the backup was made without group {groups}"
 
     def _into_folder(self, name: str, lease: Lease, job: BackupJobKind) -> BackupHead:
         """Make the backup ``name`` in the lease's folder, and report it to the user."""
         location = lease.location
         output = self._output
-        shared = None if self._options.self_contained else IncrementalBackup(lease, output.warn)
-        wanted = structs.replace(self.wanted, job=job, rank=rank_of_new(location, name))
-        self._missing = {}
-        rows = self._rows(wanted, None if shared is None else shared.known, self._missing)
+        incremental = (
+            None if self._options.self_contained else IncrementalBackup(lease, output.warn)
+        )
+        request = structs.replace(self.wanted, job=job, rank=rank_of_new(location, name))
+        self._missing_groups = {}
+        rows = self._stream_backup(
+            request, None if incremental is None else incremental.known, self._missing_groups
+        )
         try:
+            # The cluster's gateways may have changed since the schedule's last backup.
             if self._repeats:
                 self._db._pool.find_gateways()
             with closing(rows), output.bytes_bar() as show:
-                head = (shared or location).receive(name, rows, show)
+                head = (incremental or location).receive(name, rows, show)
         except RayftError as error:
             if isinstance(error, BackupRefused) or not self._repeats:
                 raise
             raise BackupRefused(str(error)) from None
-        text = f"{location.describe(name)}: {described(head, is_whole=not self._missing)}"
-        if shared is not None and isinstance(head, BlocksHead):
-            text += f", {shared.new_bytes / 2**20:,.1f} MiB of new blocks"
+        text = f"{location.describe(name)}: {described(head, is_whole=not self._missing_groups)}"
+        if incremental is not None and isinstance(head, BlocksHead):
+            text += f", {incremental.new_bytes / 2**20:,.1f} MiB of new blocks"
         with suppress(OSError):  # a schedule continues when the disk with its output is full
             output.say(text)
-        for reason in self._missing.values():
+        for reason in self._missing_groups.values():
             output.warn(f"warning: the backup lacks the databases of {reason}")
         record_omissions(location, name, output)
         return head
 
-    def _rows(
+    def _stream_backup(
         self,
         wanted: BackupRequest,
         known: bytes | None = None,
@@ -179,6 +190,7 @@ class BackupMaker:
 
         @contextmanager
         def begin(group: int, parameters: dict[str, Any]) -> Iterator[Iterator[bytes]]:
+            """Run BACKUP DATABASE in one group, and yield the parts of its answer."""
             db = self._db.use(system_of(group) if group else self._options.only or SYSTEM_DATABASE)
             values = wanted.parameters() | parameters | {"known": known}
             # The server must have applied all that is archived of the group's log.
@@ -222,6 +234,7 @@ def into_file(
     """Write a backup's parts to a single file, which may exist only with ``force``."""
 
     def while_absent() -> Iterator[bytes]:
+        """Yield the rows, and then check again that nobody has created the file meanwhile."""
         yield from rows
         check_absent(location, name, force=force)
 

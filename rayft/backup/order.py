@@ -7,6 +7,10 @@ its restored successor, or those from before and after a cluster's disks were ro
 
 Releases up to 0.8.0 recorded no rank. The log orders their backups if one cluster made them, and
 otherwise their names do.
+
+``in_order`` sorts the backups for a restore and for retention. ``next_rank`` gives a new backup its
+rank. For example, if a host whose clock is a day behind adds a backup to a folder whose highest
+rank is R, that backup gets the rank R + 1, and so counts as the newest despite its name.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -20,8 +24,8 @@ from rayft.backup.file_names import made_at
 
 def next_rank(name: str, names: Iterable[str], backups: Iterable[BackupContents]) -> int:
     """Return the rank for the new backup ``name``, which is above all ranks in its folder."""
-    taken = (*map(_seconds, names), *map(_rank, backups))
-    return max(_seconds(name), max(taken, default=0) + 1)
+    existing_ranks = (*map(_time_in_name, names), *map(_rank, backups))
+    return max(_time_in_name(name), max(existing_ranks, default=0) + 1)
 
 
 def in_order(backups: Mapping[str, BackupContents]) -> list[str]:
@@ -30,19 +34,23 @@ def in_order(backups: Mapping[str, BackupContents]) -> list[str]:
     def by_log(one: str, other: str) -> int:
         return _distance_ahead(backups[one], backups[other])
 
-    ranks = {name: float(_rank(one) or _seconds(name)) for name, one in backups.items()}
-    by_maker: dict[object, list[str]] = {}
+    ranks = {name: float(_rank(one) or _time_in_name(name)) for name, one in backups.items()}
+    # Sort the backups of each cluster by their log indexes. A backup of an unknown cluster forms a
+    # list of its own.
+    names_by_log: dict[object, list[str]] = {}
     for name in sorted(backups):
-        by_maker.setdefault(_maker(backups[name]) or name, []).append(name)
+        names_by_log.setdefault(_log_identity(backups[name]) or name, []).append(name)
     ordered = []
-    for names in by_maker.values():
+    for names in names_by_log.values():
         names.sort(key=cmp_to_key(by_log))
         ordered += names
-        # A name that is later than that of a later state was given by a clock that was ahead.
-        bound = inf
+        # A backup without a recorded rank is ranked by its name. If that would put it after a
+        # backup that is further in the log, its clock was ahead, so lower its rank.
+        rank_max = inf
         for name in reversed(names):
             if not _rank(backups[name]):
-                bound = ranks[name] = min(ranks[name], bound)
+                rank_max = ranks[name] = min(ranks[name], rank_max)
+    # The sort is stable, so the order of the log decides between equal ranks.
     return sorted(ordered, key=ranks.__getitem__)
 
 
@@ -54,7 +62,7 @@ def with_unreadable(ordered: Sequence[str], unreadable: Iterable[str]) -> list[s
     return names
 
 
-def doubts_about_newest(
+def warnings_about_newest(
     names: Sequence[str], backups: Mapping[str, BackupContents]
 ) -> Iterator[str]:
     """Yield a warning if there is a sign that the last of ``names`` is not the newest backup."""
@@ -63,7 +71,7 @@ def doubts_about_newest(
         return
     for name in filter(backups.__contains__, reversed(others)):
         other = backups[name]
-        if _maker(other) == _maker(chosen) and _distance_ahead(other, chosen) > 0:
+        if _log_identity(other) == _log_identity(chosen) and _distance_ahead(other, chosen) > 0:
             reason = "is further in the log, so a server was behind, or writes were lost"
         elif name > newest and not _rank(chosen):
             reason = "has a later name, so a clock was wrong, or writes were lost"
@@ -76,15 +84,16 @@ def doubts_about_newest(
         return
 
 
-def _seconds(name: str) -> int:
+def _time_in_name(name: str) -> int:
     return int(made_at(name).timestamp())
 
 
 def _rank(backup: BackupContents) -> int:
+    """The rank that a backup has recorded, or 0 if it has none."""
     return backup.manifest.holds.rank if backup.manifest else 0
 
 
-def _maker(backup: BackupContents) -> tuple[str, str] | None:
+def _log_identity(backup: BackupContents) -> tuple[str, str] | None:
     """Identifies the backups whose log indexes can be compared; None if the cluster is unknown."""
     return (backup.head.series, backup.manifest.cluster_id) if backup.manifest else None
 
@@ -93,13 +102,14 @@ def _distance_ahead(one: BackupContents, other: BackupContents) -> int:
     """How far a backup is ahead of another one of the same cluster; negative if it is behind."""
     if one.chosen and other.chosen and one.chosen.group != other.chosen.group:
         # The database was created anew, or has moved. So it continues in another group's log.
-        created = one.chosen.number - other.chosen.number
-        return created or one.chosen.move_count - other.chosen.move_count
-    theirs = {group.cluster_id: group.index for group in other.groups[1:]}
-    additional = (
-        group.index - theirs.get(group.cluster_id, group.index) for group in one.groups[1:]
+        number_difference = one.chosen.number - other.chosen.number
+        return number_difference or one.chosen.move_count - other.chosen.move_count
+    # The header has the index of the first group. Add the distances in the other groups' logs.
+    other_indexes = {group.cluster_id: group.index for group in other.groups[1:]}
+    additional_distances = (
+        group.index - other_indexes.get(group.cluster_id, group.index) for group in one.groups[1:]
     )
-    return one.head.index - other.head.index + sum(additional)
+    return one.head.index - other.head.index + sum(additional_distances)
 
 
 def _bookmark(backup: BackupContents) -> str:

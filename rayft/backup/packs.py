@@ -10,6 +10,9 @@ index without a pack shows that the pack was lost. If an index is missing or dam
 itself is scanned.
 
 A block may be in several packs. The newest intact copy is used.
+
+A *block* is an immutable piece of a graph, named by its hash, and a *record* is its stored form.
+``Packs`` finds and reads blocks, for restores and for pruning. ``PackWriter`` writes new packs.
 """
 
 import re
@@ -68,23 +71,24 @@ class Packs:
         self.unfinished: list[str] = []  # partial files, still being written or left by a crash
         # Maps a block's name to the locations of its copies, the preferred copy first.
         self._copies: dict[bytes, list[RecordLocation]] = {}
-        self._sizes: dict[str, int] = {}
-        self._cold: set[str] = set()
-        self._list()
+        self._sizes: dict[str, int] = {}  # the size of each file in ``FOLDER``
+        self._cold: set[str] = set()  # the files that could not be read because of cold storage
+        self._list_packs()
 
-    def _list(self) -> None:
+    def _list_packs(self) -> None:
         """List the packs and read their indexes, to rebuild the locations of all blocks."""
         sizes = self._sizes = self._location.sizes(FOLDER)
-        own = [match for name in sizes if (match := _FILE.fullmatch(name))]
+        matches = [match for name in sizes if (match := _FILE.fullmatch(name))]
         # Group 1 of a match is the name without its extension, and group 3 is ".part" or None.
-        self.unfinished = [match[0] for match in own if match[3]]
-        packs = sorted({f"{match[1]}.pack" for match in own if not match[3]})
+        self.unfinished = [match[0] for match in matches if match[3]]
+        packs = sorted({f"{match[1]}.pack" for match in matches if not match[3]})
         with ThreadPool(READS_AT_ONCE) as pool:
             indexes = list(pool.map(self._read_index, packs))
         self.places = {}
         self.troubles = {}
         for pack, entries in zip(packs, indexes, strict=True):
-            self.places[pack], offset = [], 0
+            self.places[pack] = []
+            offset = 0
             for name, length in self._scan(pack) if entries is None else entries:
                 self.places[pack].append(RecordLocation(pack, offset, length, name))
                 offset += length
@@ -115,6 +119,7 @@ class Packs:
             return None
 
     def _scan(self, pack: str) -> list[tuple[bytes, int]]:
+        """Read the name and length of each record from the pack itself; none if it is damaged."""
         try:
             return [(one.name, len(one.record)) for one in split_records(self._read_file(pack))]
         except CorruptionError:
@@ -145,14 +150,14 @@ class Packs:
     def verify(self, pack: str) -> None:
         """Verify all blocks of a pack, and record the pack in ``troubles`` if any is damaged."""
         data = self._read_file(pack)
-        if not all(_sound(place, data, 0) for place in self.places[pack]):
+        if not all(_verified_block(place, data, 0) for place in self.places[pack]):
             self.troubles.setdefault(pack, "is damaged")
 
     def require(self, names: Iterable[bytes], backup: str) -> None:
         """Raise unless each named block is in an existing pack file. No pack is read."""
         for name in names:
             if not any(place.pack in self._sizes for place in self.copies(name)):
-                raise self._lost(name, backup)
+                raise self._missing_block_error(name, backup)
 
     def read(self, names: Iterable[bytes], backup: str) -> Iterator[PackedBlock]:
         """Yield the named blocks of ``backup``, verified, in storage order."""
@@ -165,11 +170,13 @@ class Packs:
         self, places: Iterable[RecordLocation]
     ) -> Iterator[tuple[RecordLocation, PackedBlock | None]]:
         """Yield (location, block) pairs. The block is None if it is unreadable or damaged."""
-        for run in _runs(sorted(places)):
-            start, end, data = run[0].offset, run[-1].offset + run[-1].length, b""
+        for run in _nearby_records(sorted(places)):
+            start = run[0].offset
+            end = run[-1].offset + run[-1].length
+            data = b""
             with suppress(BackupRefused):
                 data = self._location.read(run[0].pack, end - start, start)
-            yield from ((place, _sound(place, data, start)) for place in run)
+            yield from ((place, _verified_block(place, data, start)) for place in run)
 
     def _read_any_copy(self, name: bytes, backup: str) -> PackedBlock:
         """Return any intact copy of a block, and list the packs again before giving up."""
@@ -178,13 +185,13 @@ class Packs:
                 if block is not None:
                     return block
             if may_list:  # pruning may have moved the block
-                self._list()
+                self._list_packs()
         for place in self.copies(name):
             if place.pack in self._sizes:  # raises the reason if the file cannot be read
                 self._location.read(place.pack, 1)
-        raise self._lost(name, backup)
+        raise self._missing_block_error(name, backup)
 
-    def _lost(self, name: bytes, backup: str) -> BackupRefused:
+    def _missing_block_error(self, name: bytes, backup: str) -> BackupRefused:
         """The error for a block of which no copy can be read."""
         describe = self._location.describe
         if copies := self.copies(name):
@@ -206,7 +213,7 @@ class Packs:
         return BackupRefused(f"{backup} is not complete: {text}")
 
 
-def _runs(places: Sequence[RecordLocation]) -> Iterator[list[RecordLocation]]:
+def _nearby_records(places: Sequence[RecordLocation]) -> Iterator[list[RecordLocation]]:
     """Group sorted block locations into runs that can each be fetched with one request."""
     run: list[RecordLocation] = []
     for place in places:
@@ -222,7 +229,7 @@ def _runs(places: Sequence[RecordLocation]) -> Iterator[list[RecordLocation]]:
         yield run
 
 
-def _sound(place: RecordLocation, data: bytes, start: int) -> PackedBlock | None:
+def _verified_block(place: RecordLocation, data: bytes, start: int) -> PackedBlock | None:
     """Extract and verify the block at ``place``, or return None if it is damaged.
 
     ``data`` holds the bytes of the pack from the offset ``start`` on.
@@ -258,6 +265,7 @@ class PackWriter:
             self.flush()
 
     def flush(self) -> None:
+        """Write the buffered blocks as a new pack, and then its index."""
         if not self._data:
             return
         self._renew()

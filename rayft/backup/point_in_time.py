@@ -76,15 +76,28 @@ class LogPoint(NamedTuple):
     moment: datetime
 
 
+class LogFile(NamedTuple):
+    """An archived log file. It has the entries after ``head.after``, up to ``head.last``."""
+
+    name: str
+    head: LogHead
+
+
+class BackupPosition(NamedTuple):
+    """The log index of a backup's state, and the time at which the backup was made."""
+
+    log_index: int
+    made: datetime
+
+
 @dataclass(slots=True)
 class Chain:
     """A gapless sequence of log files, and the backups that they continue from."""
 
     cluster_id: str
-    last: int
-    files: list[tuple[str, LogHead]] = field(default_factory=list)
-    # Maps each backup's name to its log index and creation time.
-    backups: dict[str, tuple[int, datetime]] = field(default_factory=dict)
+    last: int  # the index of the chain's last entry
+    files: list[LogFile] = field(default_factory=list)
+    backups: dict[str, BackupPosition] = field(default_factory=dict)  # keyed by the backup's name
 
     @property
     def end(self) -> datetime:
@@ -94,15 +107,17 @@ class Chain:
 
     def bases(self, names: Sequence[str], index: int) -> list[str]:
         """The backups among ``names`` that can be rolled forward to ``index``, the newest first."""
-        usable = [n for n in names if n in self.backups and self.backups[n][0] <= index]
-        # A backup may be ahead of the archived log.
-        usable = [n for n in usable if index <= max(self.last, self.backups[n][0])]
-        return sorted(usable, key=lambda name: self.backups[name][0])[::-1]
+        indexes = {name: self.backups[name].log_index for name in names if name in self.backups}
+        # A backup may be ahead of the archived log. Then it reaches only its own index.
+        usable = [
+            name for name, start in indexes.items() if start <= index <= max(self.last, start)
+        ]
+        return sorted(usable, key=indexes.__getitem__)[::-1]
 
     def plan(self, backup: str, last: int) -> RestorePlan:
         """Plan a restore from one of the backups up to the log index ``last``."""
         index, made = self.backups[backup]
-        files = [file for file in self.files if file[1].last > index and file[1].after < last]
+        files = [file for file in self.files if file.head.last > index and file.head.after < last]
         return RestorePlan(backup, index, last, made, tuple(files), self.cluster_id)
 
 
@@ -114,11 +129,12 @@ def chains_of(heads: Iterable[tuple[str, LogHead]]) -> list[Chain]:
         if chain is None or head.after > chain.last:
             chain = Chain(head.cluster_id, head.last)
             chains.append(chain)
-        chain.files.append((name, head))
+        chain.files.append(LogFile(name, head))
         chain.last = max(chain.last, head.last)
         # Ignore a backup from before the chain's start: a log file in between is missing.
-        if head.backup and head.backup_index >= chain.files[0][1].after:
-            chain.backups[head.backup] = head.backup_index, moment_at(head.backup_ms)
+        if head.backup and head.backup_index >= chain.files[0].head.after:
+            made = moment_at(head.backup_ms)
+            chain.backups[head.backup] = BackupPosition(head.backup_index, made)
     return chains
 
 
@@ -132,7 +148,7 @@ class RestorePlan:
     backup: str
     after: int
     last: int
-    made: datetime
+    made: datetime  # when the backup was made
     files: tuple[tuple[str, LogHead], ...]
     cluster_id: str = ""  # the cluster id in the log files, which identifies the Raft group
 
@@ -176,8 +192,8 @@ def replay(
             f"{backup.name} is not the backup that the archived log names as its starting point"
         )
     commands = CommandAssembler()
-    reached = plan.after
-    next_ms = 0
+    reached = plan.after  # the index of the last applied entry
+    next_ms = 0  # the time of the last command that was read, which may have failed to apply
     try:
         _stage_earlier_parts(replica, location, plan)
         for entry in entries_of(location, plan.files, plan.after):
@@ -208,6 +224,7 @@ def has_changes(location: Location, files: Iterable[tuple[str, LogHead]], after:
 
 
 def _is_housekeeping(command: log_commands.Command) -> bool:
+    """Whether a command only serves the cluster's own bookkeeping, and changes no user's data."""
     if isinstance(command, log_commands.PastChanged):
         return command.change.reset is None
     return isinstance(
@@ -220,7 +237,11 @@ def _is_housekeeping(command: log_commands.Command) -> bool:
 
 
 def _stage_earlier_parts(replica: Replica, location: Location, plan: RestorePlan) -> None:
-    """Stage the parts of write sets logged before the backup. Their commit may come after it."""
+    """Stage the parts of write sets logged before the backup.
+
+    A large transaction is logged as several parts, and then a commit. If the backup falls in
+    between, the replay needs the earlier parts to apply that commit.
+    """
     entries = entries_of(location, plan.files[:1], 0)
     for command in CommandAssembler().of(entry for entry in entries if entry.index <= plan.after):
         if log_commands.class_of(command.payload) is log_commands.StagedPart:

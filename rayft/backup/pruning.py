@@ -10,6 +10,8 @@ lease is alive, or if a new backup has appeared since the block lists were read 
 
 A *pack* is a file of data blocks that several backups share (``packs.py``). A *lease* shows other
 programs that this one is working in the folder.
+
+``schedule.py`` calls ``prune`` after it has deleted old backups.
 """
 
 from collections.abc import Collection, Iterable
@@ -27,9 +29,9 @@ from rayft.backup.leases import Lease
 from rayft.backup.locations import Location
 from rayft.backup.packs import FOLDER, PACK_BYTES, Packs, PackWriter, index_of
 
-NEEDED_FRACTION_MIN = 0.75
+NEEDED_FRACTION_MIN = 0.75  # a pack is compacted if less of it is needed
 SMALL_BYTES = PACK_BYTES // 4
-SMALL_PACKS_MAX = 8
+SMALL_PACKS_MAX = 8  # the small packs are merged when there are more of them
 
 
 def prune(lease: Lease) -> bool:
@@ -47,11 +49,11 @@ def prune(lease: Lease) -> bool:
     backups = _backup_files(location)
     needed: set[bytes] = set()
     for name in backups:
-        needed.update(_needs(location, name))
+        needed.update(_blocks_needed_by(location, name))
         lease.renew()
     packs = Packs(location)
-    chosen = sorted({*_chosen(packs, needed), *(unreliable & packs.places.keys())})
-    doomed = _empty(packs, chosen, needed, lease)
+    chosen = sorted({*_packs_to_compact(packs, needed), *(unreliable & packs.places.keys())})
+    doomed = _copy_needed_blocks_out(packs, chosen, needed, lease)
     if not doomed and not packs.unfinished:
         return True
     # Announce the deletion first, and only then check again that nobody else needs the packs.
@@ -72,13 +74,14 @@ def _backup_files(location: Location) -> set[str]:
     return {name for name in filled if ".backup" in name and not name.endswith(".part")}
 
 
-def _needs(location: Location, name: str) -> Iterable[bytes]:
+def _blocks_needed_by(location: Location, name: str) -> Iterable[bytes]:
     """Return the names of the blocks that a backup file refers to."""
 
     def reader(data: bytes) -> FileReader:
         return FileReader(*read_parts([data]), MAGIC)
 
     start = location.read(name, HEAD_BYTES_MAX)
+    # A file such as ``notes.backup.txt`` is no backup, unless it has a scheduled backup's name.
     if not start.startswith(MAGIC) and not backup_names([name]):
         return ()
     with damage_refused(location.describe(name)):
@@ -88,42 +91,47 @@ def _needs(location: Location, name: str) -> Iterable[bytes]:
     return (block for graph in lists.values() for block in graph.names)
 
 
-def _chosen(packs: Packs, needed: Collection[bytes]) -> list[str]:
+def _packs_to_compact(packs: Packs, needed: Collection[bytes]) -> list[str]:
     """The packs to compact: those with too few needed blocks, and small ones if there are many."""
     chosen = []
     small = []
     for pack, places in packs.places.items():
         size = sum(place.length for place in places)
-        counting = (place for place in places if packs.copies(place.name)[0] is place)
-        used = sum(place.length for place in counting if place.name in needed)
+        preferred_copies = (place for place in places if packs.copies(place.name)[0] is place)
+        needed_bytes = sum(place.length for place in preferred_copies if place.name in needed)
         # This pack's contents are unknown, because its index is damaged. It may be deleted only if
         # every needed block is in another pack.
         if not places:
-            chosen += [pack] if all(map(packs.copies, needed)) else []
-        elif used < NEEDED_FRACTION_MIN * size:
+            if all(map(packs.copies, needed)):
+                chosen.append(pack)
+        elif needed_bytes < NEEDED_FRACTION_MIN * size:
             chosen.append(pack)
         elif size < SMALL_BYTES:
             small.append(pack)
     return chosen + (small if len(small) > SMALL_PACKS_MAX else [])
 
 
-def _empty(packs: Packs, chosen: list[str], needed: Collection[bytes], lease: Lease) -> list[str]:
+def _copy_needed_blocks_out(
+    packs: Packs, chosen: list[str], needed: Collection[bytes], lease: Lease
+) -> list[str]:
     """Ensure that each needed block of the chosen packs has an intact copy in another pack.
 
     Returns the packs that can now be deleted.
     """
-    own = {place for pack in chosen for place in packs.places[pack] if place.name in needed}
+    inside = {place for pack in chosen for place in packs.places[pack] if place.name in needed}
     # The names of the needed blocks for which no intact copy outside ``chosen`` is known yet.
-    unsafe = {place.name for place in own}
-    others = {copy for name in unsafe for copy in packs.copies(name) if copy.pack not in chosen}
+    without_copy = {place.name for place in inside}
+    outside = {
+        copy for name in without_copy for copy in packs.copies(name) if copy.pack not in chosen
+    }
     writer = PackWriter(lease.location, lease.renew)
     # Verify the copies in other packs first, and rewrite only the blocks that still lack one.
-    for places in (others, own):
-        for place, block in packs.read_places([one for one in places if one.name in unsafe]):
+    for places in (outside, inside):
+        for place, block in packs.read_places([one for one in places if one.name in without_copy]):
             lease.renew()
-            if block is not None and place.name in unsafe:
-                unsafe.remove(place.name)
-                if places is own:
+            if block is not None and place.name in without_copy:
+                without_copy.remove(place.name)
+                if places is inside:
                     writer.add(block)
     writer.flush()
-    return sorted(set(chosen) - {place.pack for place in own if place.name in unsafe})
+    return sorted(set(chosen) - {place.pack for place in inside if place.name in without_copy})

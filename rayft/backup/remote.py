@@ -9,6 +9,10 @@ A *file server* (SFTP, FTP) needs its folders to be created, and overwrites a fi
 file is written under another name and renamed. Its connection serves one thread at a time, and is
 unusable after any failure. Only OpenSSH's rename replaces a file. Elsewhere the old file is first
 renamed to ``NAME.replaced``, and counts as ``NAME`` while that is missing.
+
+``RemoteFolder`` implements ``Location`` (``locations.py``) for both kinds. Each of its operations
+is a small function that takes ``files``, an fsspec file system. ``_call`` runs that function on a
+pooled connection, and turns its errors into ``BackupRefused``.
 """
 
 import copy
@@ -80,7 +84,8 @@ class RemoteFolder:
         if kind == "directory" or (not kind and not name.endswith(".backup")):
             return self, ""
         parent = copy.copy(self)
-        parent._path, parent._shown = path, self._shown.rpartition("/")[0]
+        parent._path = path
+        parent._shown = self._shown.rpartition("/")[0]
         return parent, name
 
     def describe(self, name: str = "") -> str:
@@ -99,6 +104,7 @@ class RemoteFolder:
             for entry in self._call(folder, partial(self._list, path))
             if entry["type"] != "directory" and not is_stray(posixpath.basename(entry["name"]))
         }
+        # A file that is being replaced counts under its own name.
         if self._connections.is_sftp:
             for name in [name for name in sizes if name.endswith(_REPLACED)]:
                 sizes.setdefault(name.removesuffix(_REPLACED), sizes.pop(name))
@@ -196,6 +202,7 @@ class RemoteFolder:
         """
         final = f"{self._path}/{name}"
         staged_path = f"{self._path}/{unfinished}"
+        # An object exists: write beside it, and copy over it only after the check.
         if _is_object_store(files) and _may_exist(files, final):
             try:
                 yield staged_path
@@ -204,6 +211,7 @@ class RemoteFolder:
                 with suppress(Exception):  # the bucket's policy may forbid deleting
                     files.rm_file(staged_path)
             return
+        # A new object appears atomically, so it is written under its final name.
         if _is_object_store(files):
             try:
                 yield final
@@ -212,6 +220,7 @@ class RemoteFolder:
                     files.rm_file(final)
                 raise
             return
+        # A file server: write under another name, and rename.
         files.makedirs(final.rpartition("/")[0] or "/", exist_ok=True)
         try:
             if self._connections.is_sftp:  # restrict the file to its owner, as for local backups
@@ -224,6 +233,7 @@ class RemoteFolder:
             else:
                 files.mv(staged_path, final)
         except BaseException as error:
+            # After a timeout, the attempt to delete the file would wait as well.
             if not isinstance(error, TimeoutError):
                 with suppress(Exception):  # do not mask the original error
                     files.rm_file(staged_path)
@@ -337,10 +347,10 @@ class _Connections:
 
     def reason(self, error: Exception) -> str:
         """The text of a library's error, with the password masked if the text contains the URL."""
-        silent = (
+        fallback_text = (
             "the request timed out" if isinstance(error, TimeoutError) else type(error).__name__
         )
-        text = getattr(error, "strerror", None) or str(error) or silent
+        text = getattr(error, "strerror", None) or str(error) or fallback_text
         return text.replace(f":{self._password}@", ":***@").rstrip(".")
 
 

@@ -1,6 +1,10 @@
 """Reads a cluster's list of databases as a client, and builds the statements that change it.
 
 Restores and standbys use this to give a database the settings and aliases of its original.
+
+The list is called a *directory* (``DatabaseDirectory``), and has one ``DatabaseRecord`` for each
+database. The module also has the small helpers that the whole package uses to talk to a cluster,
+such as ``in_system``.
 """
 
 from collections.abc import Iterator, Sequence
@@ -52,7 +56,7 @@ def read_directory(db: BaseHandle) -> DatabaseDirectory:
     rows = {row["name"]: row for row in in_system(db, "SHOW DATABASES YIELD *")}
     rows.pop(SYSTEM_DATABASE, None)
     records = []
-    inherited = False
+    inherited = False  # whether a database has the option ``fallback``
     for number, (name, row) in enumerate(rows.items()):
         options = row["options"] or {}
         inherited = inherited or bool(options.get("fallback"))
@@ -84,13 +88,17 @@ def setting_statements(present: DatabaseRecord, wanted: DatabaseRecord) -> Itera
     """
     if wanted.language != present.language:
         yield f"ALTER DATABASE $name SET DEFAULT LANGUAGE CYPHER {wanted.language:d}"
-    for option, has, wants in (
+    for option, present_value, wanted_value in (
         ("memoryLimit", present.memory_bytes_max, wanted.memory_bytes_max),
         ("pastRetention", present.past_seconds, wanted.past_seconds),
         ("pastLimit", present.past_bytes_max, wanted.past_bytes_max),
     ):
-        if wants != has:
-            change = f"SET OPTION {option} {wants:d}" if wants else f"REMOVE OPTION {option}"
+        if wanted_value != present_value:
+            change = (
+                f"SET OPTION {option} {wanted_value:d}"
+                if wanted_value
+                else f"REMOVE OPTION {option}"
+            )
             yield f"ALTER DATABASE $name {change}"
     if wanted.nested_properties not in (None, present.nested_properties):
         yield f"ALTER DATABASE $name SET OPTION nestedProperties {wanted.nested_properties}"

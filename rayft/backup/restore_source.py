@@ -1,6 +1,15 @@
 """Chooses what a restore takes from a file or a folder, and then sends that to a cluster.
 
-The state is chosen and replayed without a cluster, so a wrong source changes nothing.
+``rayft restore`` and ``Database.restore`` call ``chosen_state``, and pass its result to
+``restore_state``. The state is chosen and replayed without a cluster, so a wrong source changes
+nothing. These are the cases:
+
+    a file                        that backup as it is
+    a folder                      the newest backup, with all of the archived log after it
+    a folder and --until          an earlier backup, with the log up to a moment or a bookmark
+    a folder and --lost_group     the last state of one Raft group (``lost_group.py``)
+
+A *bookmark* names a log index of one group. A *point* is such an index with its time.
 """
 
 from collections.abc import Iterator, Sequence
@@ -17,7 +26,7 @@ from rayft.backup.locations import Location, resolve
 from rayft.backup.log_points import Until
 from rayft.backup.lost_group import GroupArchive, restore_lost_group
 from rayft.backup.making import described
-from rayft.backup.order import doubts_about_newest
+from rayft.backup.order import warnings_about_newest
 from rayft.backup.point_in_time import moment_text
 from rayft.backup.remote_directory import listed
 from rayft.backup.restoring import PartlyRestored, RestoreOptions, restore_backup
@@ -37,13 +46,15 @@ def chosen_state(
     """Yield the state that the options choose from a path or URL. Raises ``BackupRefused``."""
     until = Until.parse(options.until or "latest")
     group = options.lost_group
-    location, name = resolve(source)
-    if name and ((options.until and not until.indexes) or options.cluster or group):
+    location, file_name = resolve(source)
+    # Refuse the options that need a folder. A bookmark also works with a file, whose folder then
+    # supplies the log.
+    if file_name and ((options.until and not until.indexes) or options.cluster or group):
         flag = option("cluster" if options.cluster else "lost_group" if group else "until")
         raise BackupRefused(
             f"{flag} needs the directory or URL where `backup --every` keeps its backups"
         )
-    if options.replace and not (name or options.until):
+    if options.replace and not (file_name or options.until):
         raise BackupRefused(
             f"{option('replace', True)} from a folder needs the moment to return to, because the "
             f"newest state may include what you want to undo. Add {option('until', 'MOMENT')} or "
@@ -51,11 +62,16 @@ def chosen_state(
             "the moments"
         )
     remedy = f"Say which one to restore with {option('cluster', 'ID')}, or name a file"
-    names = [name] if name else choosing.backups_of_one_cluster(location, options.cluster, remedy)
+    names = (
+        [file_name]
+        if file_name
+        else choosing.backups_of_one_cluster(location, options.cluster, remedy)
+    )
     if group and until.indexes and group not in until.indexes and until.moment is None:
         raise BackupRefused(
             f"{option('until')} has no bookmark of group {group}. Give one, or a moment"
         )
+    # One database of a lost group is restored like any backup, and the group is not dropped.
     if group and options.only:
         with choosing.last_state_of_group(location, names, group, until) as (saved, _):
             saved.is_recovery = True
@@ -68,8 +84,9 @@ def chosen_state(
     points = choosing.points_of_bookmarks(location, names, until)
     # The groups without a bookmark are restored to the time of the first one.
     moment = until.moment or next((point.moment for point in points.values()), None)
-    if not name and moment is None:
-        newest(location, names, output)
+    # A folder without a moment or bookmark: go to the end of each group's log.
+    if not file_name and moment is None:
+        newest(location, names, output)  # called for its warning
         for note in choosing.only_in_older_backups(location, names):
             output.warn(f"note: {note}")
         points = choosing.latest_points(
@@ -81,13 +98,13 @@ def chosen_state(
         else opened_saved(location, names[-1])
     ) as saved:
         _warn_of_unused_log(location, saved, names, output)
-        saved.is_recovery = not (name or moment or until.indexes or options.only)
+        saved.is_recovery = not (file_name or moment or until.indexes or options.only)
         yield saved
 
 
 def newest(location: Location, names: Sequence[str], output: ToolOutput) -> str:
     """The last of ``names``. Warns if there is a reason to take another backup for the newest."""
-    for text in doubts_about_newest(names, backup_outlines(location).readable):
+    for text in warnings_about_newest(names, backup_outlines(location).readable):
         output.warn(f"warning: {text}")
     return names[-1]
 

@@ -1,5 +1,9 @@
 """Restores the databases of a backup into a cluster, one after the other.
 
+``restore_backup`` is the entry point, and ``_RestoreRun`` has its steps. The backup has been chosen
+before (``restore_source.py``). Its *manifest* says which optional *parts* it holds: users, branches
+and functions. Old backups have no manifest. A *denial* is a DENY privilege.
+
 Everything that can be foreseen is checked before the first change. Functions come first, since
 triggers may call them. Then each database is created if it is missing, and gets its denials. Then
 its graph is replaced atomically, together with its branches. Users come last, so that no program
@@ -100,15 +104,19 @@ class RestoreOptions:
         return [part for part in _PARTS if getattr(self, part) and not getattr(holds, part)]
 
     def for_backup(self, contents: BackupContents) -> RestoreOptions:
-        """Decide each None."""
+        """Return these options with users, branches and functions set to True or False.
+
+        A part that the user has not mentioned is restored if the backup has it. Users and functions
+        also need a restore of the whole cluster, or of ``system``.
+        """
         manifest = contents.manifest
         is_system = self.only.lower() == SYSTEM_DATABASE
-        of_cluster = is_system or not (self.only or self.target)
+        is_cluster_wide = is_system or not (self.only or self.target)
         has_users = manifest and manifest.holds.users and manifest.access != encode_access(Users())
         defaults = {
-            "users": of_cluster and has_users,
+            "users": is_cluster_wide and has_users,
             "branches": not is_system and manifest and manifest.holds.branches,
-            "functions": of_cluster and manifest and manifest.functions,
+            "functions": is_cluster_wide and manifest and manifest.functions,
         }
         undecided = (part for part in _PARTS if getattr(self, part) is None)
         decided: dict[str, Any] = {part: bool(defaults[part]) for part in undecided}
@@ -164,8 +172,8 @@ def restore_backup(
     if restore.is_whole and (others := sorted(set(restore.existing.values()) - set(names))):
         restore.remarks.append(f"not in the backup, and left as they are: {listed(others)}")
     restore.remarks += [*restore.access.remarks, *restore.functions.remarks()]
-    remarks = (*restore.remarks, *_left_out(contents, choice))
-    missing = tuple(_lost_data(contents, restore.targets, choice))
+    remarks = (*restore.remarks, *_remarks_on_omissions(contents, choice))
+    missing = tuple(_missing_data_messages(contents, restore.targets, choice))
     return RestoreSummary(names, remarks, tuple(restore.access.warnings), missing)
 
 
@@ -182,7 +190,7 @@ def _check_branches_are_whole(contents: BackupContents, choice: RestoreOptions) 
         )
 
 
-def _lost_data(
+def _missing_data_messages(
     contents: BackupContents, chosen: Iterable[DatabaseRecord], choice: RestoreOptions
 ) -> Iterator[str]:
     """Yield a message for each group or chosen database whose data the backup may lack."""
@@ -212,7 +220,7 @@ def check_holds(backup: SavedBackup, choice: RestoreOptions) -> None:
         )
 
 
-def _left_out(contents: BackupContents, choice: RestoreOptions) -> Iterator[str]:
+def _remarks_on_omissions(contents: BackupContents, choice: RestoreOptions) -> Iterator[str]:
     """Yield remarks on what was not restored, by the user's choice or because it was not saved."""
     manifest = contents.manifest
     holds = manifest.holds if manifest else BackupRequest()
@@ -252,21 +260,23 @@ class _RestoreRun:
         self._contents = contents
         self._db = db
         self._choice = choice
+        # Maps each saved database that is restored to its name in the cluster.
         self.targets = _targets(contents, choice)
         head = contents.head
         has_one_database = isinstance(head, DatabasesHead) and head.only
+        # whether all databases of a cluster are restored
         self.is_whole = not (has_one_database or choice.only or choice.target)
-        self._present = read_directory(db)
-        self.access.record_databases(self._present)
+        self._databases_before = read_directory(db)
+        self.access.record_databases(self._databases_before)
         # Maps each name and alias in the cluster to the name of its database.
-        self.existing = {name: each.name for each in self._present for name in each.names}
+        self.existing = {name: each.name for each in self._databases_before for name in each.names}
         # The branches to restore, keyed by the number of their parent database.
         self._branches: dict[int | None, list[DatabaseRecord]] = {}
         if contents.manifest and choice.branches:
             for branch in contents.manifest.branches:
                 self._branches.setdefault(branch.parent, []).append(branch)
-        self.done: list[str] = []
-        self.created: list[str] = []
+        self.done: list[str] = []  # the databases whose graphs have been replaced
+        self.created: list[str] = []  # the databases that this restore has created
         # For each option, the existing databases on which the restore has set it.
         self.altered: dict[str, list[str]] = {}
         self.remarks: list[str] = []
@@ -280,11 +290,11 @@ class _RestoreRun:
     def check(self, backup: SavedBackup, *, asks_for_users: bool) -> None:
         """Raise if a name clashes with an alias or database, or the cluster refuses a restore."""
         for record, name in self.targets.items():
-            holder = self.existing.get(name)
-            if holder not in (None, name) and not self._choice.target:
+            database_with_name = self.existing.get(name)
+            if database_with_name not in (None, name) and not self._choice.target:
                 raise BackupRefused(
-                    f"'{name}' is an alias of '{holder}' in this cluster. Drop the alias, or "
-                    "restore the database under another name"
+                    f"'{name}' is an alias of '{database_with_name}' in this cluster. Drop the "
+                    "alias, or restore the database under another name"
                 )
             for alias in self._aliases(record, name):
                 if self.existing.get(alias) == alias:
@@ -292,7 +302,7 @@ class _RestoreRun:
                         f"'{alias}' is a database in this cluster, and an alias of '{name}' in the "
                         "backup. Rename that database first"
                     )
-            if holder:
+            if database_with_name:
                 self._check_target(backup, self._branches.get(record.number, []), name)
             if self._choice.ttl is None and name == record.name:
                 self._check_expiry(backup, record)
@@ -302,7 +312,7 @@ class _RestoreRun:
 
     def _check_expiry(self, backup: SavedBackup, record: DatabaseRecord) -> None:
         """Raise if expired data would be deleted, unless this cluster's schedule decides that."""
-        present = self._present.named(record.name)
+        present = self._databases_before.named(record.name)
         if backup.is_recovery or (present is not None and present.uuid == record.uuid):
             return
         for one in (record, *self._branches.get(record.number, ())):
@@ -332,9 +342,10 @@ class _RestoreRun:
         """Create the missing databases, and replace the graphs."""
         records = {record.number: record for record in self.targets}
         for number, graph in graphs:
-            name, branches = self.targets[records[number]], self._branches.get(number, ())
+            name = self.targets[records[number]]
+            branches = self._branches.get(number, ())
             if name not in self.existing:
-                self._command("CREATE DATABASE $name", name=name)
+                self._run_in_system("CREATE DATABASE $name", name=name)
                 self.created.append(name)
             self._set_options(records[number], name)
             self.access.restore_denials(records[number], name)
@@ -350,16 +361,14 @@ class _RestoreRun:
             self.done.append(name)
 
     def _set_options(self, record: DatabaseRecord, name: str) -> None:
-        """Set the options that triggers depend on. Triggers run as soon as the graph is
-        restored.
-        """
-        present = self._present.named(name)
+        """Set the options that triggers depend on, since they run as soon as the graph arrives."""
+        present = self._databases_before.named(name)
         for setting, wanted, has in (
             ("nestedProperties", record.nested_properties, present and present.nested_properties),
             ("dialect", record.dialect, present and present.dialect),
         ):
             if wanted and wanted != has:
-                self._command(
+                self._run_in_system(
                     f"ALTER DATABASE $name SET OPTION {setting} $to", name=name, to=wanted
                 )
                 if present is not None:
@@ -369,18 +378,21 @@ class _RestoreRun:
     def finish(self) -> None:
         """Give the databases their settings and aliases, and then restore the users."""
         for record, name in self.targets.items():
-            present = self._present.named(name) or DatabaseRecord(0, name)
+            present = self._databases_before.named(name) or DatabaseRecord(0, name)
             is_copy = name != record.name
             wanted = structs.replace(record, online=True, read_only=False) if is_copy else record
             if self._gets_settings(name):
                 for text in setting_statements(present, wanted):
-                    self._command(text, name=name)
+                    self._run_in_system(text, name=name)
             for alias in self._aliases(record, name):
-                self._command(alias_statement(self._present, alias), alias=alias, name=name)
+                self._run_in_system(
+                    alias_statement(self._databases_before, alias), alias=alias, name=name
+                )
             if record.ttl_runs is not None:
                 self._remark_on_expiry(name)
-        self._keep_fallback()
+        self._restore_fallback_option()
         if self._choice.users:
+            # An empty name stands for a saved database that is not restored.
             others = dict.fromkeys(self._contents.directory, "")
             self.access.restore_users({**others, **self.targets})
 
@@ -390,24 +402,24 @@ class _RestoreRun:
             if self._db.use(name).query("SHOW TTL YIELD state").all()[0][0] == "stopped":
                 self.remarks.append(f"time to live is stopped in {name}. ENABLE TTL starts it")
 
-    def _keep_fallback(self) -> None:
+    def _restore_fallback_option(self) -> None:
         """Set the default database's option ``fallback`` if the saved cluster relied on it.
 
         The option makes CREATE DATABASE fail, as it did before 0.3.0. Programs that fell back to
         ``neo4j`` after that failure then still find their data.
         """
         head = self._contents.head
-        is_old = not isinstance(head, DatabasesHead) and head.nodes > 0
-        in_place = any(
+        predates_databases = not isinstance(head, DatabasesHead) and head.nodes > 0
+        restores_default = any(
             record.name == self.existing.get(name) == DEFAULT_DATABASE
             for record, name in self.targets.items()
         )
-        if self._present.inherited or not (
-            in_place and (is_old or self._contents.directory.inherited)
+        if self._databases_before.inherited or not (
+            restores_default and (predates_databases or self._contents.directory.inherited)
         ):
             return
         try:
-            self._command(SET_FALLBACK)
+            self._run_in_system(SET_FALLBACK)
         except Exception as error:  # the graph is already restored, so only add a remark
             reason = ErrorText.from_error(error).reason
             self.remarks.append(
@@ -422,8 +434,8 @@ class _RestoreRun:
 
     def _gets_settings(self, name: str) -> bool:
         """Whether the database ``name`` takes its settings from the backup."""
-        has_some = isinstance(self._contents.head, DatabasesHead)
-        return has_some and (self.is_whole or name not in self.existing)
+        backup_has_settings = isinstance(self._contents.head, DatabasesHead)
+        return backup_has_settings and (self.is_whole or name not in self.existing)
 
     def _aliases(self, record: DatabaseRecord, name: str) -> list[str]:
         """The aliases to create for a database.
@@ -440,7 +452,7 @@ class _RestoreRun:
             and (self.is_whole or alias not in self.existing)
         ]
 
-    def _command(self, statement: str, **parameters: Any) -> None:
+    def _run_in_system(self, statement: str, **parameters: Any) -> None:
         in_system(self._db, statement, **parameters)
 
     def progress_text(self, error: Exception) -> str:

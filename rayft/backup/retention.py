@@ -1,5 +1,9 @@
 """Decides which files ``--keep N`` deletes, as a pure function of the files' metadata.
 
+``schedule.py`` calls ``decide_retention`` after each new backup, and deletes what it returns. With
+``--keep 2`` and the backups A, B and C, it deletes A, unless A is the last one that has some
+database.
+
 **The invariant: a file is deleted only if it is replaced.** A run deletes a backup only if
 
 1. the same cluster made it, of the same selection of databases. A restored cluster counts as a
@@ -66,51 +70,66 @@ def decide_retention(
     ``backups`` and ``logs`` are the folder's readable files, the oldest first. ``log_bases`` maps
     each group but the first to the backups from which its archived log continues.
     """
+    # Separate the backups of this job, under the key "", from those of other clusters and jobs.
     log_clusters = {head.backup: head.cluster_id for head in logs.values()}
     by_maker: dict[str, list[str]] = {}
     for name, backup in backups.items():
         if name != newest:
             maker = _other_maker(backup, log_clusters.get(name, ""), backups[newest], policy)
             by_maker.setdefault(maker, []).append(name)
-    own = [*by_maker.pop("", ()), newest]
+    own_backups = [*by_maker.pop("", ()), newest]
     reasons = [
         f"{option('keep')} does not delete the backups of {maker}: {listed(names)}"
         for maker, names in by_maker.items()
     ]
-    start = _first_kept(own, backups, policy)
+    first_kept = _first_kept(own_backups, backups, policy)
     # For each item (a database, the users, the branches), its newest state in a kept backup.
-    held: dict[Hashable, tuple[int, ...]] = {}
+    newest_kept_state: dict[Hashable, tuple[int, ...]] = {}
     expired = []
-    last_copies = []
+    kept_for_an_item = []
     # The groups whose data the newest backup lacks (rule 5).
-    unsaved = {record.lost_group for record in backups[newest].directory if record.lost_group}
-    unsaved.update(backups[newest].missing_groups)
-    # Walk from the newest backup to the oldest. ``lacking`` has the items that would be lost with
-    # this backup (rules 4 and 5). Backups at ``start`` or later always stay (rule 3).
-    for place, name in reversed(list(enumerate(own))):
-        things = _things(backups[name])
-        state = _state_of(backups[name])
-        lacking = {thing: text for thing, text in things.items() if held.get(thing, ()) < state}
+    unsaved_groups = {
+        record.lost_group for record in backups[newest].directory if record.lost_group
+    }
+    unsaved_groups.update(backups[newest].missing_groups)
+    # Walk from the newest backup to the oldest. ``would_be_lost`` has the items that only this
+    # backup has (rules 4 and 5). The backups from ``first_kept`` on always stay (rule 3).
+    for position, name in reversed(list(enumerate(own_backups))):
+        items = _items_in(backups[name])
+        state = _state_order(backups[name])
+        would_be_lost = {
+            item: text for item, text in items.items() if newest_kept_state.get(item, ()) < state
+        }
         if policy.forget_dropped and backups[name].manifest and backups[newest].manifest:
-            lacking = {t: text for t, text in lacking.items() if t in held or isinstance(t, str)}
-        for group in [one for one in sorted(unsaved) if backups[name].log_of(one)]:
-            lacking[group] = f"group {group}"
+            # A database that no newer backup has was dropped, and no longer counts. The keys that
+            # are strings (users, branches, functions) still do.
+            would_be_lost = {
+                item_key: text
+                for item_key, text in would_be_lost.items()
+                if item_key in newest_kept_state or isinstance(item_key, str)
+            }
+        for group in [one for one in sorted(unsaved_groups) if backups[name].log_of(one)]:
+            would_be_lost[group] = f"group {group}"
             if name in log_bases.get(group, [name]):
-                unsaved.remove(group)
-        if place < start and not lacking:
+                unsaved_groups.remove(group)
+        if position < first_kept and not would_be_lost:
             expired.append(name)
             continue
-        held |= {thing: max(state, held.get(thing, ())) for thing in things}
-        if place < start:
-            last_copies.append([name])
+        newest_kept_state |= {item: max(state, newest_kept_state.get(item, ())) for item in items}
+        if position < first_kept:
+            kept_for_an_item.append([name])
             reasons.append(
-                f"{name} is kept, because it is the last backup of {listed([*lacking.values()])}. "
-                "Delete it when you no longer need that"
+                f"{name} is kept, because it is the last backup of "
+                f"{listed([*would_be_lost.values()])}. Delete it when you no longer need that"
             )
-    others = [*by_maker.values(), *last_copies]
-    needed_from = min(backups[name].head.index for name in own[start:])
-    old_logs = _expired_logs(logs, policy.log_cluster_id, needed_from, [own[start:], *others])
-    return RetentionDecision([*reversed(expired), *old_logs], reasons, [own[start:], *others])
+    others = [*by_maker.values(), *kept_for_an_item]
+    needed_from = min(backups[name].head.index for name in own_backups[first_kept:])
+    old_logs = _expired_logs(
+        logs, policy.log_cluster_id, needed_from, [own_backups[first_kept:], *others]
+    )
+    return RetentionDecision(
+        [*reversed(expired), *old_logs], reasons, [own_backups[first_kept:], *others]
+    )
 
 
 def expired_group_logs(
@@ -120,10 +139,15 @@ def expired_group_logs(
     logs: Mapping[str, LogHead],
 ) -> list[str]:
     """The log files of ``group`` (not the first group) that only expired backups needed."""
-    places = {name: place for name, one in backups.items() if (place := one.log_of(group))}
+    # By backup name: the cluster id of the group's log, and the backup's index in that log.
+    log_positions = {
+        name: position for name, one in backups.items() if (position := one.log_of(group))
+    }
     expired = []
-    for cluster_id in {places[name][0] for name in decision.expired if name in places}:
-        own = [places[name] for name in decision.kept[0] if name in places]
+    for cluster_id in {
+        log_positions[name][0] for name in decision.expired if name in log_positions
+    }:
+        own = [log_positions[name] for name in decision.kept[0] if name in log_positions]
         indexes = (index for log, index in own if log == cluster_id)
         expired += _expired_logs(logs, cluster_id, min(indexes, default=inf), decision.kept)
     return expired
@@ -139,9 +163,9 @@ def _other_maker(
         return f"another {'database' if '@' in series else 'cluster'}, {series}"
     if manifest is None and log_cluster_id and not policy.job.archives_log:
         return "a schedule that archives the log"
-    theirs = manifest.cluster_id if manifest else log_cluster_id
-    ours = newest.manifest.cluster_id if newest.manifest else policy.log_cluster_id
-    if theirs not in ("", ours):
+    its_cluster = manifest.cluster_id if manifest else log_cluster_id
+    our_cluster = newest.manifest.cluster_id if newest.manifest else policy.log_cluster_id
+    if its_cluster not in ("", our_cluster):
         return "another cluster with a copy of these graphs, such as the one before a restore"
     job = manifest.holds.job if manifest else policy.job
     if structs.replace(job, is_extra=policy.job.is_extra) == policy.job:
@@ -163,6 +187,7 @@ def _first_kept(
         if (manifest := backups[name].manifest) is not None:
             is_extra = manifest.holds.job.is_extra
         else:
+            # An old backup does not say whether it was extra. Assume so if it came early.
             previous = made_at(own[counted[-1]]) if counted else None
             is_extra = previous is not None and abs(made_at(name) - previous) < half_interval
         if not is_extra:
@@ -170,7 +195,7 @@ def _first_kept(
     return counted[-policy.keep] if len(counted) >= policy.keep else 0
 
 
-def _state_of(backup: BackupContents) -> tuple[int, ...]:
+def _state_order(backup: BackupContents) -> tuple[int, ...]:
     """A key that sorts the backups of one series from the oldest state to the newest.
 
     The move count comes first, because a moved database continues in another group's log.
@@ -178,7 +203,7 @@ def _state_of(backup: BackupContents) -> tuple[int, ...]:
     return backup.chosen.move_count if backup.chosen else 0, backup.head.index
 
 
-def _things(backup: BackupContents) -> dict[Hashable, str]:
+def _items_in(backup: BackupContents) -> dict[Hashable, str]:
     """List the items in a backup (databases, users, branches), each with a text for messages.
 
     A database's key stays the same when the database is renamed.
@@ -200,21 +225,22 @@ def _expired_logs(
     logs: Mapping[str, LogHead],
     cluster_id: str,
     needed_from: float,
-    groups: Sequence[Sequence[str]],
+    kept_by_job: Sequence[Sequence[str]],
 ) -> list[str]:
     """One cluster's log files up to the index ``needed_from`` that no kept backup needs.
 
-    ``groups`` holds the names of the kept backups, grouped by job.
+    ``kept_by_job`` holds the names of the kept backups, grouped by job.
     """
     own = {name: head for name, head in logs.items() if head.cluster_id == cluster_id}
     expired = {name: head for name, head in own.items() if head.last <= needed_from}
-    for group in map(set, groups):
-        if heads := [head for head in own.values() if head.backup in group]:
+    # Spare the files from each job's oldest backup to the end of the log after its newest one.
+    for job_backups in map(set, kept_by_job):
+        if heads := [head for head in own.values() if head.backup in job_backups]:
             first = min(one.backup_index for one in heads)
             last = max(one.last for one in heads)
             expired = {
                 name: head
                 for name, head in expired.items()
-                if head.backup not in group and (head.last <= first or head.after >= last)
+                if head.backup not in job_backups and (head.last <= first or head.after >= last)
             }
     return list(expired)

@@ -2,6 +2,11 @@
 
 A backup either contains its graphs, or lists blocks that are in the pack files beside it
 (``packs.py``). The classes here give both forms the same interface.
+
+``SavedBackup`` is the entry point. ``load`` turns a graph into a ``Root``, the engine's in-memory
+form, and ``blocks`` into the hash-named pieces that are uploaded to a cluster. A ``Scratch`` moves
+large graphs to temporary files. A branch with the database number ``n`` has two graphs: its own,
+and under ``~n`` the one that it was forked from.
 """
 
 from collections.abc import Collection, Iterable, Iterator
@@ -103,7 +108,8 @@ class SavedBackup:
         location: where the file is kept; by default the directory of ``path``.
     """
 
-    # Whether it was chosen as after a loss: a folder's newest state of all databases, or a group.
+    # True if this state was chosen the way one does after a loss: a folder's newest state of all
+    # databases, or the state of a lost group. Time to live then resumes without a question.
     is_recovery = False
 
     def __init__(self, path: Path, name: str = "", location: Location | None = None) -> None:

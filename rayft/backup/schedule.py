@@ -1,5 +1,9 @@
 """``rayft backup PLACE --every 6h --keep 14``: periodic backups and their retention.
 
+``BackupSchedule.repeat`` is the loop, and ``once`` is one round of it. The *archiver*
+(``log_archive.py``) copies the Raft log into the same folder. It asks for an *extra* backup when
+its log has no backup to continue from.
+
 The first due time is computed from the name of the newest backup. So a restarted command resumes
 the schedule, and a restart loop does not displace the old backups with new ones. From then on, the
 monotonic clock measures the intervals. Old backups are deleted only after a new one was verified,
@@ -139,15 +143,17 @@ class BackupSchedule:
 
     def _free_space(self, lease: Lease, newest: str, policy: RetentionPolicy) -> None:
         """Delete the expired backups, and then the blocks that no backup needs."""
-        what = "old backups could not be deleted"
+        failure_text = "old backups could not be deleted"
         try:
             self._delete_expired(newest, policy)
-            what = "the space of deleted backups was not freed"
+            failure_text = "the space of deleted backups was not freed"
             if not prune(lease):
-                self._report(f"{what} yet, because another backup is being made or has crashed")
+                self._report(
+                    f"{failure_text} yet, because another backup is being made or has crashed"
+                )
         except BackupRefused as error:
-            self._report(f"{what}: {error}")
-            self._progress.record_error(f"{what}: {error}")
+            self._report(f"{failure_text}: {error}")
+            self._progress.record_error(f"{failure_text}: {error}")
 
     def _delete_expired(self, newest: str, policy: RetentionPolicy) -> None:
         """Delete the backups and log files that the retention policy no longer keeps."""
@@ -158,43 +164,55 @@ class BackupSchedule:
         if newest not in backups.readable:
             raise BackupRefused(f"the newest backup, {newest}, cannot be read")
         groups = {state.number for one in backups.readable.values() for state in one.groups[1:]}
-        heads = {group: log_heads(with_log_of(self._location, group)).readable for group in groups}
-        bases = {g: {head.backup for head in heads[g].values()} for g in groups if heads[g]}
-        decision = decide_retention(backups.readable, logs.readable, newest, policy, bases)
+        logs_by_group = {
+            group: log_heads(with_log_of(self._location, group)).readable for group in groups
+        }
+        log_bases = {
+            number: {head.backup for head in logs_by_group[number].values()}
+            for number in groups
+            if logs_by_group[number]
+        }
+        decision = decide_retention(backups.readable, logs.readable, newest, policy, log_bases)
         for reason in decision.reasons:
             self._report(reason)
         if policy.log_cluster_id:
             for group in groups:
-                for name in expired_group_logs(backups.readable, decision, group, heads[group]):
+                for name in expired_group_logs(
+                    backups.readable, decision, group, logs_by_group[group]
+                ):
                     with_log_of(self._location, group).remove(name)
         for name in decision.expired:
             self._location.remove(name)
 
     def repeat(self, every: timedelta) -> None:
         """Make a backup whenever one is due, for ever. A failure is reported and retried."""
-        # ``due`` is the time of the next regular backup, and ``attempt`` that of the next try. A
-        # backup that the archiver requests before ``due`` is an extra one, and does not move it.
-        due = attempt = self._first_wait(every).total_seconds() + self._clock()
+        # ``due`` is the time of the next regular backup, and ``next_attempt`` that of the next try.
+        # A backup that the archiver requests before ``due`` is an extra one, and does not move it.
+        due = next_attempt = self._first_wait(every).total_seconds() + self._clock()
         self._progress.establish()
         while True:
             # Sleep in short steps, because the machine may be suspended.
-            while (rest := attempt - self._clock()) > 0 and not self._wanted():
-                self._sleep(min(rest, INTERVAL_SECONDS))
+            while (
+                seconds_left := next_attempt - self._clock()
+            ) > 0 and not self._archiver_wants_backup():
+                self._sleep(min(seconds_left, INTERVAL_SECONDS))
             begun = self._clock()
             self._progress.begin()
             try:
                 self.once(every, is_extra=begun < due)
                 self.failing = False
-                due = attempt = due if begun < due else begun + every.total_seconds()
+                if begun >= due:
+                    due = begun + every.total_seconds()
+                next_attempt = due
             except BackupRefused as error:
                 self.failing = True
                 self._metrics.failed()
                 self._progress.fail(str(error))
-                attempt = self._clock() + min(every, RETRY).total_seconds()
+                next_attempt = self._clock() + min(every, RETRY).total_seconds()
                 again = f"The next attempt is at {self._now() + min(every, RETRY):%H:%M} UTC"
                 self._report(f"no backup was made: {str(error).rstrip('.')}. {again}")
 
-    def _wanted(self) -> bool:
+    def _archiver_wants_backup(self) -> bool:
         """Whether the archived log needs a new base backup."""
         wants = self._archiver is not None and self._archiver.wants_backup
         return wants and not self.failing
@@ -210,9 +228,10 @@ class BackupSchedule:
         names = [name for name, one in backups if not one.manifest or one.manifest.holds.job == job]
         if not names:
             return timedelta()
-        if whole := [name for name in names if not outlines[name].missing_groups]:
-            self._metrics.newest(whole[-1])
-            if (seconds := (self._now() - made_at(whole[-1])).total_seconds()) >= 0:
+        # Let the metrics and the job's state show the last success from before this start.
+        if with_all_groups := [name for name in names if not outlines[name].missing_groups]:
+            self._metrics.newest(with_all_groups[-1])
+            if (seconds := (self._now() - made_at(with_all_groups[-1])).total_seconds()) >= 0:
                 self._progress.succeed(JobState.IDLE, seconds)
         age = self._now() - made_at(names[-1])
         if age < -timedelta(milliseconds=SKEW_MS):  # a clock was wrong, so the age is unknown

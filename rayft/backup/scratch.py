@@ -2,6 +2,10 @@
 
 Whenever the graphs have grown by ``GROWN_BYTES``, they are written as a checkpoint to a temporary
 directory, and are read from its mapped files from then on. Small graphs never touch the disk.
+
+A ``Root`` is one version of a graph. A backup has it either as an *image*, which is one stream of
+bytes, or as *blocks*, which are pieces named by their hashes. ``UPLOAD`` is the key of the graph
+that is being loaded.
 """
 
 import tempfile
@@ -67,7 +71,8 @@ class Scratch(ExitStack):
 
         With ``is_loading``, merges of adjacency runs are deferred, as in a server's bulk load.
         """
-        self._grown_bytes, self._checkpoints = 0, self._checkpoints + 1
+        self._grown_bytes = 0
+        self._checkpoints += 1
         try:
             if self._store is None:
                 folder = self.enter_context(tempfile.TemporaryDirectory(prefix="rayft-"))
@@ -76,6 +81,7 @@ class Scratch(ExitStack):
             self._store.write(meta, graphs, defers_merges=lambda: is_loading)
         except (OSError, DiskFailure, NoDiskRoom) as error:
             raise no_temporary_file(error) from error
+        # Let each graph read from the new files, which frees its memory.
         for graph in graphs.values():
             if isinstance(graph, Root):
                 adopt(graph, self._store.blocks.base)

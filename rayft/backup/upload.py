@@ -3,6 +3,10 @@
 A graph is sent as blocks, which the servers write to disk on arrival. A snapshot image in a backup
 file is first converted to blocks. The blocks of a graph's branches follow in the same upload;
 shared blocks are not repeated.
+
+``Uploader.send`` is the entry point. A *block* is an immutable piece of a graph, named by its hash.
+A graph's *root block* (or *top*) comes last, and leads to all others. A *branch* is a fork of a
+database, which shares most blocks with it.
 """
 
 import time
@@ -36,7 +40,7 @@ WAIT_SECONDS_MAX = 120.0
 
 
 @contextmanager
-def _nothing_done() -> Iterator[None]:
+def _unknown_outcome_as_failure() -> Iterator[None]:
     """Treat an unknown outcome within the block as a plain failure.
 
     Only RESTORE DATABASE END changes a graph, so the outcome of the other statements does not
@@ -65,11 +69,11 @@ class Uploader:
     ) -> None:
         self._replace = replace
         self._follows = follows  # whether the target databases must be standbys
-        self._is_checked = False
+        self._is_checked = False  # whether ``check`` has passed once
         self._progress = progress
         self._sent_bytes = 0
 
-    @_nothing_done()
+    @_unknown_outcome_as_failure()
     def check(self, db: BaseHandle, branches: Sequence[DatabaseRecord] = ()) -> None:
         """Begin a restore and cancel it, so that a refusal is raised early."""
         db.query("RESTORE DATABASE CANCEL", {"restore": self._begin(db, "", branches)})
@@ -92,15 +96,16 @@ class Uploader:
         if not self._is_checked or branches:
             self.check(db, branches)
         with Scratch() as scratch:
+            # the root blocks of the branches' graphs; filled while the blocks are sent
             tops: list[bytes] = []
             uuid, blocks = graph.reporting(self._progress).blocks(scratch)
             if branches:
-                shown = (one.reporting(self._progress) for one in branch_graphs)
-                others = (one.blocks(scratch)[1] for one in shown)
-                blocks = _with_branches(blocks, others, tops)
-            self._send(db, self._begin(db, uuid, branches, ttl), _parts(blocks), tops)
+                reporting_graphs = (one.reporting(self._progress) for one in branch_graphs)
+                blocks_of_branches = (one.blocks(scratch)[1] for one in reporting_graphs)
+                blocks = _with_branches(blocks, blocks_of_branches, tops)
+            self._upload_and_commit(db, self._begin(db, uuid, branches, ttl), _parts(blocks), tops)
 
-    @_nothing_done()
+    @_unknown_outcome_as_failure()
     def _begin(
         self, db: BaseHandle, uuid: str, branches: Sequence[DatabaseRecord], ttl: bool | None = None
     ) -> str:
@@ -109,7 +114,7 @@ class Uploader:
         values |= {"follows": self._follows, "branches": json.encode(branches)}
         return str(db.query("RESTORE DATABASE BEGIN", values).all()[0][0])
 
-    def _send(
+    def _upload_and_commit(
         self, db: BaseHandle, restore: str, parts: Iterator[bytes], tops: list[bytes]
     ) -> None:
         """Send all parts and end the restore. If a part fails, cancel the restore."""
@@ -133,36 +138,36 @@ def _with_branches(
     appended to ``tops``.
     """
     sent: set[bytes] = set()
-    lasts = []
+    root_blocks = []
     for blocks in chain([parent], others):
         for block in blocks:
             if block.name not in sent:
                 sent.add(block.name)
                 yield block
-        lasts.append(block)
-    tops += [block.name for block in lasts[1:]]
-    yield lasts[0]
+        root_blocks.append(block)
+    tops += [block.name for block in root_blocks[1:]]
+    yield root_blocks[0]
 
 
 def _send_parts(db: BaseHandle, restore: str, parts: Iterator[bytes], pace: Pace) -> Iterator[int]:
     """Send parts, several in one request if the cluster is far away, and yield the bytes sent."""
     offset = 0
-    while some := list(islice(parts, pace.scale)):
+    while batch := list(islice(parts, pace.scale)):
         started = time.monotonic()
-        size = sum(map(len, some))
+        size = sum(map(len, batch))
         values = {"restore": restore, "offset": offset}
         # Servers that have no room for the joined parts may have it for one at a time.
-        if len(some) > 1 and _try_part(db, values | {"data": b"".join(some)}) == "done":
+        if len(batch) > 1 and _try_part(db, values | {"data": b"".join(batch)}) == "done":
             offset += size
         else:
-            for data in some:
+            for data in batch:
                 _send_part(db, values | {"offset": offset, "data": data})
                 offset += len(data)
         pace.note(time.monotonic() - started)
         yield size
 
 
-@_nothing_done()
+@_unknown_outcome_as_failure()
 def _try_part(db: BaseHandle, values: dict[str, Any]) -> Any:
     """Send a part once. Returns "done", or the reason for which the servers cannot take it yet."""
     return db.query("RESTORE DATABASE PART", values).all()[0][0]
@@ -183,14 +188,17 @@ def _send_part(db: BaseHandle, values: dict[str, Any]) -> None:
 
 def _parts(blocks: Iterable[PackedBlock]) -> Iterator[bytes]:
     """Batch the blocks' records into size-limited payloads for RESTORE DATABASE PART."""
-    most = limits.RESTORE_PART_BYTES_MAX
+    part_bytes_max = limits.RESTORE_PART_BYTES_MAX
     records = bytearray()
-    unpacked = 0
+    unpacked_bytes = 0
     for block in blocks:
-        if len(records) + len(block.record) > most or unpacked + block.size > UNPACKED_BYTES:
-            yield from in_pieces([bytes(records)], most)
+        if (
+            len(records) + len(block.record) > part_bytes_max
+            or unpacked_bytes + block.size > UNPACKED_BYTES
+        ):
+            yield from in_pieces([bytes(records)], part_bytes_max)
             records = bytearray()
-            unpacked = 0
+            unpacked_bytes = 0
         records += block.record
-        unpacked += block.size
-    yield from in_pieces([bytes(records)], most)
+        unpacked_bytes += block.size
+    yield from in_pieces([bytes(records)], part_bytes_max)

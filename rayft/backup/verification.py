@@ -3,6 +3,10 @@
 The replay begins at the oldest backup of each chain of log files. If it cannot continue, it
 restarts from the next backup. A restore tries every backup from before the requested moment, so it
 succeeds for each moment that this replay has reached.
+
+``rayft backup --verify`` calls ``restorable_moments``. A *chain* is a gapless sequence of log
+files. If a leader's clock was changed within a chain, moments may be ambiguous there. Its range is
+then reported in *bookmarks*, which name log indexes.
 """
 
 from collections.abc import Sequence
@@ -40,12 +44,13 @@ def restorable_moments(
     location: Location, chains: Sequence[Chain], names: Sequence[str], group: int = 0
 ) -> Restorable:
     """Find the restorable time ranges, by replaying the archived log on the backups ``names``."""
-    found = Restorable()
+    restorable = Restorable()
     for chain in (one for one in chains if one.backups.keys() & names):
-        reached = -1
-        steps = steps_in(readings_of(location, chain, names))
+        reached = -1  # the last log index that a replay in this chain has reached
+        clock_changes = steps_in(readings_of(location, chain, names))
         for name, (index, made) in chain.backups.items():
-            if name not in names or index <= reached or (made > chain.end and not steps):
+            # Skip the backups that are deleted, that a replay has passed, or that no log follows.
+            if name not in names or index <= reached or (made > chain.end and not clock_changes):
                 continue
             try:
                 with opened_saved(location, name) as saved, Scratch(for_writes=True) as scratch:
@@ -55,20 +60,23 @@ def restorable_moments(
             except ReplayStopped as stopped:
                 reached = stopped.index
                 end = stopped.moment
-                (found.damage if stopped.is_damage else found.gaps).append(str(stopped))
+                problems = restorable.damage if stopped.is_damage else restorable.gaps
+                problems.append(str(stopped))
             except BackupRefused as error:
-                found.damage.append(str(error))
+                restorable.damage.append(str(error))
                 continue
-            if steps:
+            if clock_changes:
                 first = bookmark_of(index, group)
                 last = bookmark_of(max(reached, index), group)
-                found.by_bookmark.append(f"Every bookmark can be restored from {first} to {last}")
+                restorable.by_bookmark.append(
+                    f"Every bookmark can be restored from {first} to {last}"
+                )
             elif made <= end:
-                found.spans.append((made, end))
-        found.by_bookmark += (
+                restorable.spans.append((made, end))
+        restorable.by_bookmark += (
             f"At {bookmark_of(index, group)}, the clock went from "
             f"{moment_text(moment_at(time_ms - step_ms))} to {moment_text(moment_at(time_ms))}. "
             "A restore refuses the moments that this makes ambiguous"
-            for index, time_ms, step_ms in steps
+            for index, time_ms, step_ms in clock_changes
         )
-    return found
+    return restorable

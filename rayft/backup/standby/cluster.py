@@ -1,5 +1,10 @@
 """Replicates all databases of a cluster to a standby, round-robin, with one ``Standby`` each.
 
+A *standby* is a second cluster that follows a *source* cluster, and refuses clients' writes until
+it *takes over*. ``rayft follow`` calls ``StandbyCluster.run``, which repeats two things:
+``_refresh`` reads the source's *directory* (its list of databases), and ``_replicate_database``
+applies one batch of transactions to each database.
+
 Every few seconds, the source's list of databases is read. Each new database is created on the
 standby and copied, and settings, aliases, users and functions are synchronized. The standby's
 copies are never set to read-only or stopped, since they could then receive no changes.
@@ -114,29 +119,34 @@ class StandbyCluster:
         self._choice = choice.for_one_database() if only else choice
         self._new_parts = partial(StandbyParts, source, target, self._choice, trusting=trusting)
         self._parts = self._new_parts(None)
-        self._missing: list[Lag] = []  # the users, denials, branches and functions that it lacks
+        self._missing_parts: list[
+            Lag
+        ] = []  # the users, denials, branches and functions that it lacks
         self._standbys: dict[str, Standby] = {}
         # Maps the name of each database whose replication has begun to its UUID at the source.
-        self._begun: dict[str, str] = {}
+        self._begun_uuids: dict[str, str] = {}
         self._outdated: dict[str, str] = {}  # why a database needs a new copy
         self._lags: dict[str, Lag] = {}
-        self._last: StandbyReport | None = None  # the newest report that the standby has
-        self._report_due = 0.0
+        self._last_report: StandbyReport | None = None  # the newest report that the standby has
+        self._report_due = 0.0  # when the next report is sent, on the monotonic clock
         self._round_ended = ""  # when the last pass over all databases ended
-        self._confirmed = ""
+        self._confirmed = ""  # the code that the user has given with --confirm
         # Databases that were promoted individually (take-over). --replace does not apply to them.
         self._taken_over: set[str] = set()
         # By database name: the last error, and the time of the next attempt.
         self._failed: dict[str, tuple[str, float]] = {}
         self._stopped: set[str] = set()  # the databases that are stopped at the source
         self._compare_at: dict[str, float] = {}  # when each stopped database is next compared
-        self._kept: set[str] = set()  # the standby's copies of databases that the source lacks
+        self._orphaned_copies: set[str] = (
+            set()
+        )  # the standby's copies of databases that the source lacks
         # The databases whose group has no leader or was lost, each with a message that says so.
         self._leaderless: dict[str, str] = {}
-        self._cluster = ""  # the id of the source cluster
+        self._source_cluster_id = ""  # the id of the source cluster
         self._source_take_overs: tuple[int, ...] | UnsetType = ()
-        self._wanted = DatabaseDirectory(())
-        self._directory_due = 0.0
+        # the databases to follow, as the source last listed them
+        self._source_databases = DatabaseDirectory(())
+        self._directory_due = 0.0  # when the source's databases are read again; 0 for at once
         self._report: Callable[[str], None] = print
         self._replace = False
 
@@ -152,12 +162,12 @@ class StandbyCluster:
         self._replace = replace
         self._confirmed = confirmed
         try:
-            yield from persistently(self._rounds, self._wait)
+            yield from persistently(self._rounds, self._on_transient_failure)
         except (NotFollowing, QueryError) as error:
             self.record_trouble(ErrorText.from_error(error).reason)
             raise
 
-    def _wait(self, failure: str) -> None:
+    def _on_transient_failure(self, failure: str) -> None:
         self._report(f"trying again: {failure}")
         # Reread the source's databases, since another cluster may have its address by then.
         self._directory_due = 0.0
@@ -165,7 +175,7 @@ class StandbyCluster:
 
     def record_trouble(self, reason: str, *, is_stopped: bool = False) -> None:
         """Report to the standby cluster, if it is reachable, why replication is interrupted."""
-        last = self._last
+        last = self._last_report
         if last and last.taken_over_at is None and last.source == self._address:
             since = f" (last reached at {self._round_ended})" if self._round_ended else ""
             trouble = reason[:REASON_CHARS_MAX] + since
@@ -174,19 +184,22 @@ class StandbyCluster:
     def _publish(self, report: StandbyReport) -> None:
         with suppress(NotReachable, QueryError):  # if this fails, the standby sees a stale report
             exchange_reports(self._target, report)
-            self._last, self._report_due = report, time.monotonic() + REPORT_SECONDS
+            self._last_report = report
+            self._report_due = time.monotonic() + REPORT_SECONDS
 
     def _publish_lags(self) -> tuple[Lag, ...]:
         """Return the databases' lags, and report them to the standby if a report is due."""
-        lags = [*self._lags.values(), *self._missing]
+        lags = [*self._lags.values(), *self._missing_parts]
         lags.sort(key=lambda lag: (not lag.reason, -lag.seconds))
         report = structs.replace(
-            self._new_report(self._cluster),
-            time_ms=self._last.time_ms if self._last else 0,
+            self._new_report(self._source_cluster_id),
+            time_ms=self._last_report.time_ms if self._last_report else 0,
             lags=tuple(lags[:LAGS_MAX]),
             problem_count=sum(lag.is_problem for lag in lags),
         )
-        is_news = self._last is None or _gist(report) != _gist(self._last)
+        is_news = self._last_report is None or _urgent_fields(report) != _urgent_fields(
+            self._last_report
+        )
         if is_news or time.monotonic() >= self._report_due:
             self._publish(report)
         return tuple(lags)
@@ -206,14 +219,18 @@ class StandbyCluster:
         if (began := time.monotonic()) >= self._directory_due:
             copies = self._read_directory()
             seconds = max(DIRECTORY_SECONDS, 10 * (time.monotonic() - began))
-            self._carry_parts(copies)
+            self._replicate_parts(copies)
             self._directory_due = time.monotonic() + seconds
 
     def _rounds(self) -> Iterator[StandbyProgress]:
         """Pass over all databases again and again, and yield the total lag after each pass."""
         while True:
             self._refresh()
-            steps = [step for record in self._wanted if (step := self._try(record)) is not None]
+            steps = [
+                step
+                for record in self._source_databases
+                if (step := self._replicate_database(record)) is not None
+            ]
             if not self._directory_due:  # a new copy gets its privileges before it is up to date
                 self._refresh()
             self._round_ended = f"{datetime.now(UTC):%Y-%m-%d %H:%M:%S} UTC"
@@ -222,7 +239,7 @@ class StandbyCluster:
                 seconds=max((step.seconds for step in steps), default=0.0),
                 applied=sum(standby.applied for standby in self._standbys.values()),
                 databases=len(steps),
-                skipped=tuple(sorted({*self._failed, *self._stopped, *self._kept})),
+                skipped=tuple(sorted({*self._failed, *self._stopped, *self._orphaned_copies})),
                 lags=self._publish_lags(),
             )
             if not any(step.transactions for step in steps):
@@ -230,7 +247,7 @@ class StandbyCluster:
 
     # ----------------------------------------------------------------- one database
 
-    def _try(self, record: DatabaseRecord) -> StandbyProgress | None:
+    def _replicate_database(self, record: DatabaseRecord) -> StandbyProgress | None:
         """Replicate one batch for a database. Returns None if it was skipped or has failed."""
         name = record.name
         _, again_at = self._failed.get(name, ("", 0.0))
@@ -250,11 +267,12 @@ class StandbyCluster:
                 self._directory_due = 0.0
                 # Report a lag of one transaction, so that the next pass begins without a pause.
                 return StandbyProgress(1, 0.0, 0)
-            passes = isinstance(error, QueryError) and is_transient(error)
-            is_main = bool(self._only) or name == DEFAULT_DATABASE
-            if is_main and (passes or not self._standby(name).followed()):
+            may_pass = isinstance(error, QueryError) and is_transient(error)
+            is_essential = bool(self._only) or name == DEFAULT_DATABASE
+            # Only the default database, or the only chosen one, interrupts the whole replication.
+            if is_essential and (may_pass or not self._standby(name).followed()):
                 raise
-            self._note_failure(name, text, POLL_SECONDS if passes else AGAIN_SECONDS)
+            self._note_failure(name, text, POLL_SECONDS if may_pass else AGAIN_SECONDS)
             return None
         self._failed.pop(name, None)
         self._lags.pop(name, None)
@@ -271,9 +289,13 @@ class StandbyCluster:
 
     def _is_changed(self, record: DatabaseRecord) -> bool:
         """Whether the source has dropped, replaced or stopped a database since it was listed."""
-        now = read_directory(self._source).named(record.name)
-        is_other = cluster_id(self._source) != self._cluster
-        return is_other or now is None or (now.uuid, now.online) != (record.uuid, record.online)
+        current = read_directory(self._source).named(record.name)
+        is_other_cluster = cluster_id(self._source) != self._source_cluster_id
+        return (
+            is_other_cluster
+            or current is None
+            or (current.uuid, current.online) != (record.uuid, record.online)
+        )
 
     def _standby(self, name: str) -> Standby:
         if name not in self._standbys:
@@ -285,25 +307,26 @@ class StandbyCluster:
         name = record.name
         standby = self._standby(record.name)
         step = standby.step if record.online else standby.compare
-        if name not in self._begun:
+        if name not in self._begun_uuids:
             self._begin(record)
         if name not in self._outdated:
             try:
                 return step()
             except CopyOutdated as error:
                 self._outdated[name] = f"it is being copied again, because {error}"
-                self._say(name, self._outdated[name])
+                self._report_for(name, self._outdated[name])
         self._check_not_taken_over(name)
         self._lags[name] = Lag(name, reason=self._outdated[name])
         self._publish_lags()
         standby.copy(
-            self._cluster,
-            partial(self._say, name),
+            self._source_cluster_id,
+            partial(self._report_for, name),
             is_stopped=not record.online,
             with_users=self._choice.users is not False,
         )
         del self._outdated[name]
-        self._begun[name], self._directory_due = record.uuid, 0.0
+        self._begun_uuids[name] = record.uuid
+        self._directory_due = 0.0
         return step()
 
     def _begin(self, record: DatabaseRecord) -> None:
@@ -316,15 +339,16 @@ class StandbyCluster:
         if standby.claim(replace=self._replace and name not in self._taken_over):
             self._outdated[name] = "it is being copied"
         else:
-            self._say(name, "going on")
-        self._begun[name], self._directory_due = record.uuid, 0.0
+            self._report_for(name, "going on")
+        self._begun_uuids[name] = record.uuid
+        self._directory_due = 0.0
 
-    def _say(self, name: str, text: str) -> None:
-        self._report(f"{name}: {text}" if len(self._wanted) > 1 else text)
+    def _report_for(self, name: str, text: str) -> None:
+        self._report(f"{name}: {text}" if len(self._source_databases) > 1 else text)
 
     def _check_not_taken_over(self, name: str) -> None:
         """Refuse to copy into a cluster whose clients have been allowed to write meanwhile."""
-        for known in {name, DEFAULT_DATABASE} & self._begun.keys():
+        for known in {name, DEFAULT_DATABASE} & self._begun_uuids.keys():
             if not self._standbys[known].followed():
                 raise NotFollowing(
                     f"the database '{known}' has taken over, and is no longer a standby"
@@ -334,85 +358,100 @@ class StandbyCluster:
 
     def _read_directory(self) -> set[str]:
         """Follow the source's list of databases, and return those that have their copies."""
-        if not self._cluster:
+        if not self._source_cluster_id:
             for db, name in ((self._source, self._address), (self._target, "The standby")):
                 check_server(db, name)
         cluster = cluster_id(self._source)
-        theirs = read_directory(self._source)
-        ours = read_directory(self._target)
+        at_source = read_directory(self._source)
+        at_standby = read_directory(self._target)
         if cluster != cluster_id(self._source):
             raise NotFollowing(f"the servers at {self._address} belong to different clusters")
-        records = self._chosen(theirs, is_first=not self._cluster)
-        if cluster != self._cluster:
-            self._meet(cluster, [record.name for record in records])
-        self._cluster, self._wanted = cluster, DatabaseDirectory(records)
+        records = self._databases_to_follow(at_source, is_first=not self._source_cluster_id)
+        if cluster != self._source_cluster_id:
+            self._accept_source(cluster, [record.name for record in records])
+        self._source_cluster_id = cluster
+        self._source_databases = DatabaseDirectory(records)
         self._leaderless = {
-            **_without_leader(self._source, theirs, "source"),
-            **_without_leader(self._target, ours, "standby"),
+            **_without_leader(self._source, at_source, "source"),
+            **_without_leader(self._target, at_standby, "standby"),
             # A database of a lost group is empty at the source. The standby may have the only copy
             # of its data.
-            **{one.name: "it was lost with its group" for one in theirs if one.lost_group},
+            **{one.name: "it was lost with its group" for one in at_source if one.lost_group},
         }
-        self._lags = {one.name: lag for one in records if (lag := self._lag_of(one, ours))}
+        # Update what is known of each database, and forget those that the source no longer has.
+        self._lags = {one.name: lag for one in records if (lag := self._lag_of(one, at_standby))}
         stopped = {record.name for record in records if not record.online}
         if stopped - self._stopped:
             self._report(f"stopped at the source: {listed(sorted(stopped - self._stopped))}")
         self._stopped = stopped
-        settled = stopped & self._begun.keys()
-        self._compare_at = {n: at for n, at in self._compare_at.items() if n in settled}
-        self._failed = {n: why for n, why in self._failed.items() if self._wanted.named(n)}
+        stopped_and_begun = stopped & self._begun_uuids.keys()
+        self._compare_at = {n: at for n, at in self._compare_at.items() if n in stopped_and_begun}
+        self._failed = {
+            n: why for n, why in self._failed.items() if self._source_databases.named(n)
+        }
+        # Apply the source's drops, settings and aliases to the standby.
         self._check_not_taken_over(self._only or DEFAULT_DATABASE)
         if not self._only:
-            self._drop_missing(ours)
+            self._drop_missing(at_standby)
         for record in records:
-            if record.name in self._begun and record.name not in self._leaderless:
-                self._copy_settings(record, ours)
-        if theirs.inherited and not ours.inherited and DEFAULT_DATABASE in self._begun:
+            if record.name in self._begun_uuids and record.name not in self._leaderless:
+                self._copy_settings(record, at_standby)
+        if (
+            at_source.inherited
+            and not at_standby.inherited
+            and DEFAULT_DATABASE in self._begun_uuids
+        ):
             self._command(SET_FALLBACK)
-        return copied_names(self._wanted, ours)
+        return copied_names(self._source_databases, at_standby)
 
-    def _carry_parts(self, copies: set[str]) -> None:
+    def _replicate_parts(self, copies: set[str]) -> None:
         """Replicate users, denials and functions, and report each new problem."""
         missing = []
-        if self._begun or self._parts.has_users:  # else the standby may yet refuse to follow
-            names = {record.name for record in self._wanted} - self._taken_over
+        if self._begun_uuids or self._parts.has_users:  # else the standby may yet refuse to follow
+            names = {record.name for record in self._source_databases} - self._taken_over
             missing += self._parts.carry(names, copies)
         if not self._parts.are_users_current:
             missing += filter(None, [self._denials.carry(copies - self._taken_over)])
         for lag in missing:
-            if lag not in self._missing:
+            if lag not in self._missing_parts:
                 self._report(str(lag))
-        self._missing = missing
+        self._missing_parts = missing
 
-    def _meet(self, cluster: str, names: list[str]) -> None:
+    def _accept_source(self, cluster: str, names: list[str]) -> None:
         """Accept the cluster that answers at the source's address, or raise ``NotFollowing``."""
         self._only = only = names[0] if self._only else ""
         reports = exchange_reports(self._target)
-        self._last = reports.get(only)
-        last = self._last or reports.get("")
-        if last is None and self._cluster:  # no report has reached the standby
-            last = self._new_report(self._cluster)
+        self._last_report = reports.get(only)
+        last = self._last_report or reports.get("")
+        if last is None and self._source_cluster_id:  # no report has reached the standby
+            last = self._new_report(self._source_cluster_id)
         check_source(self._source, self._target, self._new_report(cluster), last, self._confirmed)
+        # Replication resumes if the standby has followed this cluster, and has not taken over
+        # since.
         is_known = last is not None and last.source_cluster_id == cluster
-        resumed = last if last and is_known and last.taken_over_at is None else None
+        resumed_report = last if last and is_known and last.taken_over_at is None else None
         take_over_ms = last.time_ms if last and last.taken_over_at is not None else 0
-        parts = self._new_parts(resumed, replace=self._replace, take_over_ms=take_over_ms)
-        if resumed is None:
+        parts = self._new_parts(resumed_report, replace=self._replace, take_over_ms=take_over_ms)
+        if resumed_report is None:
             parts.check(names)
         self._parts = parts
         self._source_take_overs = take_overs_of(self._source)
-        ended = {name for name, one in reports.items() if one.taken_over_at is not None}
-        self._begun, self._failed, self._taken_over = {}, {}, ended - {only}
+        taken_over = {name for name, one in reports.items() if one.taken_over_at is not None}
+        self._begun_uuids = {}
+        self._failed = {}
+        self._taken_over = taken_over - {only}
 
     def _lag_of(self, record: DatabaseRecord, ours: DatabaseDirectory) -> Lag | None:
         """A database's last known lag. Forgets its replication state if the standby has no copy."""
         if ours.named(record.name) is None:
-            self._begun.pop(record.name, None)  # somebody may have dropped its copy
+            self._begun_uuids.pop(record.name, None)  # somebody may have dropped its copy
             self._standbys.pop(record.name, None)
             return self._lags.get(record.name, Lag(record.name, reason="it has no copy yet"))
         return self._lags.get(record.name)
 
-    def _chosen(self, theirs: DatabaseDirectory, *, is_first: bool) -> list[DatabaseRecord]:
+    def _databases_to_follow(
+        self, theirs: DatabaseDirectory, *, is_first: bool
+    ) -> list[DatabaseRecord]:
         """The databases to follow, the default one first."""
         if not self._only:
             return sorted(theirs, key=lambda record: record.name != DEFAULT_DATABASE)
@@ -427,24 +466,26 @@ class StandbyCluster:
         """Drop the copies of databases that the source has certainly dropped or renamed."""
         kept = set()
         online = {record.name for record in ours if record.online} - self._leaderless.keys()
-        uncopied = {one.uuid for one in self._wanted if self._lags.get(one.name, Lag("")).reason}
-        for name in online - {record.name for record in self._wanted}:
+        uncopied = {
+            one.uuid for one in self._source_databases if self._lags.get(one.name, Lag("")).reason
+        }
+        for name in online - {record.name for record in self._source_databases}:
             if not Standby(self._source, self._address, self._target, name).followed():
                 continue  # the database belongs to the standby itself
-            if self._begun.get(name) in uncopied:
+            if self._begun_uuids.get(name) in uncopied:
                 # The database was renamed, and its copy with the new name is not complete yet.
                 continue
-            if name in self._begun and self._is_gone(name):
+            if name in self._begun_uuids and self._is_gone(name):
                 self._check_not_taken_over(name)
                 self._command("DROP DATABASE $name IF EXISTS CASCADE ALIASES", name=name)
-                del self._begun[name], self._standbys[name]
+                del self._begun_uuids[name], self._standbys[name]
                 self._report(f"{name}: dropped, as at the source")
             else:
                 kept.add(name)
-        if kept - self._kept:
-            names = listed(sorted(kept - self._kept))
+        if kept - self._orphaned_copies:
+            names = listed(sorted(kept - self._orphaned_copies))
             self._report(f"the source lacks {names}. DROP DATABASE removes the copy that is here")
-        self._kept = kept
+        self._orphaned_copies = kept
 
     def _is_gone(self, name: str) -> bool:
         """Whether the source's leader confirms that no database has this name any more.
@@ -456,7 +497,7 @@ class StandbyCluster:
         except QueryError as error:
             if error.code != codes.DATABASE_NOT_FOUND:
                 raise
-            return cluster_id(self._source) == self._cluster
+            return cluster_id(self._source) == self._source_cluster_id
         return bool(found != name)  # the name has become an alias
 
     def _copy_settings(self, record: DatabaseRecord, ours: DatabaseDirectory) -> None:
@@ -474,7 +515,7 @@ class StandbyCluster:
         for statement in statements:
             self._command(statement, name=record.name)
         for alias in set(present.aliases) - set(record.aliases):
-            holder = self._wanted.named(alias)
+            holder = self._source_databases.named(alias)
             # An alias that the source has moved to another database is not dropped. It is
             # redirected when that database is synchronized.
             if holder is None or holder.name == alias:
@@ -493,12 +534,12 @@ def _without_leader(db: BaseHandle, directory: DatabaseDirectory, side: str) -> 
     if not (additional := [record for record in directory if record.group]):
         return {}
     rows = in_system(db, "SHOW DATABASES")
-    away = {row["name"] for row in rows} - {row["name"] for row in rows if row["writer"]}
-    waiting = (record for record in additional if record.name in away)
+    without_writer = {row["name"] for row in rows} - {row["name"] for row in rows if row["writer"]}
+    waiting = (record for record in additional if record.name in without_writer)
     return {one.name: f"group {one.group} of the {side} has no leader" for one in waiting}
 
 
-def _gist(report: StandbyReport) -> tuple[object, ...]:
+def _urgent_fields(report: StandbyReport) -> tuple[object, ...]:
     """Extract the fields of a report that trigger an immediate update when they change."""
     problems = {(lag.name, lag.reason) for lag in report.lags if lag.is_problem}
     return report.source_cluster_id, report.trouble, report.problem_count, problems

@@ -17,6 +17,9 @@ The source's followers are asked first, to spare its leader. But a follower may 
 the standby, so a failed request is retried at the leader. The position is always read from the
 standby's leader. If the source's leader cannot supply the next transactions, a new full copy is
 needed (``CopyOutdated``). A restore is atomic, so the old copy stays until the new one is whole.
+
+``cluster.py`` has one ``Standby`` for each database. It calls ``claim``, then ``copy`` if needed,
+and then ``step`` again and again.
 """
 
 import time
@@ -106,7 +109,8 @@ class Standby:
         self._caught_up_at = time.monotonic()
         # The source's newest transaction number, and when it was read. Once the standby has applied
         # that transaction, it counts as up to date as of that time.
-        self._goal = 0, self._caught_up_at
+        self._goal_number = 0
+        self._goal_read_at = self._caught_up_at
         self._leader_only_until = 0.0
         # A batch is admitted or refused as a whole. So its limit is halved when the standby has no
         # room for it in memory, and doubled when one is applied.
@@ -143,14 +147,15 @@ class Standby:
             self._source.query(capture, {"name": self._database})
             report(f"{self._address} captures changes from now on")
         self._idle_at = ""
-        self._goal = 0, time.monotonic()
+        self._goal_number = 0
+        self._goal_read_at = time.monotonic()
         with temporary_file() as file:
 
             def back_up(at_follower: bool) -> BackupHead:
                 # The backup must come from a server on which change capture is already on.
-                # ``_current`` raises an error on any other server.
+                # ``_source_position`` raises an error on any other server.
                 if not is_stopped:
-                    self._current(at_follower)
+                    self._source_position(at_follower)
                 rows = self._source._stream(
                     "BACKUP DATABASE", BackupRequest().parameters(), read=at_follower
                 )
@@ -211,9 +216,11 @@ class Standby:
 
         Raises ``CopyOutdated``, and the errors of either side. Then it can be called again.
         """
-        if self._idle_at and self._read_changes(self._current) == self._idle_at:
+        # While nothing is written, one request to the source is enough.
+        if self._idle_at and self._read_changes(self._source_position) == self._idle_at:
             self._caught_up_at = time.monotonic()
-            self._goal = 0, self._caught_up_at
+            self._goal_number = 0
+            self._goal_read_at = self._caught_up_at
             return StandbyProgress(0, 0.0, self.applied)
         try:
             since = self.position()
@@ -223,7 +230,7 @@ class Standby:
             raise CopyOutdated(
                 "the standby has no recorded position in the source's change log"
             ) from None
-        records = self._read_changes(partial(self._records, since))
+        records = self._read_changes(partial(self._fetch_batch, since))
         if records:
             self._apply(since, records)
         self._idle_at = "" if records else since
@@ -271,24 +278,29 @@ class Standby:
                 self._batch_records = max(len(records) // 2, 1)
             # An earlier call, whose answer was lost, may have committed after ``since`` was read.
             # The position has then moved on, and this error is harmless.
-            late = error.code == codes.STATEMENT_ARGUMENT_ERROR and self.position() != since
-            if not late or not self.followed():
+            was_applied_before = (
+                error.code == codes.STATEMENT_ARGUMENT_ERROR and self.position() != since
+            )
+            if not was_applied_before or not self.followed():
                 raise
         else:
             self.applied += len(records)
             self._batch_records = min(2 * self._batch_records, BATCH_RECORDS)
 
     def _progress(self) -> StandbyProgress:
-        newest = self._read_source(
-            lambda at_follower: self._ask(_STATUS, at_follower).single()["newest"]
+        """Measure how far the standby is behind the source."""
+        source_newest = self._read_source(
+            lambda at_follower: self._query_source(_STATUS, at_follower).single()["newest"]
         )
-        own = self.newest()
+        standby_newest = self.newest()
         now = time.monotonic()
-        behind = max(0, newest - own)
+        behind = max(0, source_newest - standby_newest)
         # Under steady writes the standby is always a little behind, so the lag in seconds is
-        # measured from the last ``_goal`` that it has reached.
-        if not behind or own >= self._goal[0]:
-            self._caught_up_at, self._goal = self._goal[1] if behind else now, (newest, now)
+        # measured from the last goal that it has reached.
+        if not behind or standby_newest >= self._goal_number:
+            self._caught_up_at = self._goal_read_at if behind else now
+            self._goal_number = source_newest
+            self._goal_read_at = now
         return StandbyProgress(behind, now - self._caught_up_at, self.applied)
 
     def _read_source[T](self, read: Callable[[bool], T]) -> T:
@@ -304,28 +316,30 @@ class Standby:
             self._leader_only_until = 0.0
             raise
 
-    def _ask(self, query: str, at_follower: bool, **values: Any) -> Result:
+    def _query_source(self, query: str, at_follower: bool, **values: Any) -> Result:
         timeout = FOLLOWER_SECONDS_MAX if at_follower else None
         return self._source._stream(query, values, read=at_follower, timeout=timeout)
 
-    def _current(self, at_follower: bool) -> str:
+    def _source_position(self, at_follower: bool) -> str:
         """The identifier of the source's newest change."""
-        return str(self._ask("CALL db.cdc.current()", at_follower).single()[0])
+        return str(self._query_source("CALL db.cdc.current()", at_follower).single()[0])
 
-    def _records(self, since: str, at_follower: bool) -> list[bytes]:
+    def _fetch_batch(self, since: str, at_follower: bool) -> list[bytes]:
         """One batch of the source's transactions after the identifier ``since``."""
-        found: list[bytes] = []
+        batch: list[bytes] = []
         size = 0
-        for (record,) in self._ask(_RECORDS, at_follower, since=since, most=self._batch_records):
+        for (record,) in self._query_source(
+            _RECORDS, at_follower, since=since, most=self._batch_records
+        ):
             size += len(record)
             if len(record) > RECORD_BYTES_MAX:
                 raise CopyOutdated(
                     f"a transaction of {len(record) >> 20} MiB is too large to be sent"
                 )
-            if found and size > BATCH_BYTES:
+            if batch and size > BATCH_BYTES:
                 break
-            found.append(record)
-        return found
+            batch.append(record)
+        return batch
 
 
 def cluster_id(db: BaseHandle) -> str:

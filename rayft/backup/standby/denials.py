@@ -41,35 +41,44 @@ class Denials:
         Raises ``NotReachable`` if a cluster is unreachable.
         """
         try:
-            remedies = self._carry(names)
+            remedies = self._send_denials(names)
         except QueryError as error:
             return _lag(f"denials cannot be carried over: {error.message}")
         if not remedies:
             return None
         return _lag(f"denials of the source are not enforced here until you run {listed(remedies)}")
 
-    def _carry(self, names: Collection[str]) -> list[str]:
+    def _send_denials(self, names: Collection[str]) -> list[str]:
         """Send the denials. Returns the CREATE ROLE and GRANT ROLE statements still needed."""
         request = json.decode(in_system(self._source, _DENIALS)[0][0], type=AccessRequest)
-        pairs = tuple(pair for pair in request.databases if pair[1] in names)
-        if not pairs:
+        # Each item is a pair of the source's record of a database and its name.
+        databases = tuple(pair for pair in request.databases if pair[1] in names)
+        if not databases:
             return []
         denials = decode_access(request.saved)
-        ours = _roles_by_user(self._target)
-        present = {name for (name,) in in_system(self._target, "SHOW ROLES YIELD role")}
-        state = request.saved, pairs, in_system(self._target, _DENIALS), present, ours
-        unsent = () if state == self._sent_for else pairs
+        standby_user_roles = _roles_by_user(self._target)
+        standby_roles = {name for (name,) in in_system(self._target, "SHOW ROLES YIELD role")}
+        state = (
+            request.saved,
+            databases,
+            in_system(self._target, _DENIALS),
+            standby_roles,
+            standby_user_roles,
+        )
+        unsent = () if state == self._sent_for else databases
         for start in range(0, len(unsent), _DATABASES_PER_REQUEST):
-            some = unsent[start : start + _DATABASES_PER_REQUEST]
-            saved = encode_access(denials_on(denials, [record for record, _ in some]))
-            part = structs.replace(request, saved=saved, databases=some)
+            batch = unsent[start : start + _DATABASES_PER_REQUEST]
+            saved = encode_access(denials_on(denials, [record for record, _ in batch]))
+            part = structs.replace(request, saved=saved, databases=batch)
             in_system(self._target, "RESTORE DATABASE ACCESS", access=json.encode(part))
         self._sent_for = state
-        roles = set(denials_on(denials, [record for record, _ in pairs]).roles)
-        remedies = [f"CREATE ROLE {name}" for name in sorted(roles - present)]
-        for user, held in _roles_by_user(self._source).items():
-            lacking = (held & roles) - ours.get(user, held)
-            remedies += [f"GRANT ROLE {name} TO {user}" for name in sorted(lacking)]
+        # A denial works only if its role exists here, and is granted as at the source. Users that
+        # the standby lacks need no grant.
+        roles = set(denials_on(denials, [record for record, _ in databases]).roles)
+        remedies = [f"CREATE ROLE {name}" for name in sorted(roles - standby_roles)]
+        for user, source_roles in _roles_by_user(self._source).items():
+            ungranted = (source_roles & roles) - standby_user_roles.get(user, source_roles)
+            remedies += [f"GRANT ROLE {name} TO {user}" for name in sorted(ungranted)]
         return remedies
 
 

@@ -4,6 +4,11 @@ Following replaces and drops data on the standby. ``--replace`` allows that, but
 a service file, and so be passed at every restart without anybody's decision. Two cases therefore
 need a confirmation code that is valid only for that situation: the source is a different cluster
 that lacks the standby's data; or the standby has taken over, and has been written to since.
+
+``check_source`` makes that decision when ``rayft follow`` starts, and whenever another cluster
+answers. It relies on *reports* (``StandbyReport``), which the standby cluster stores: each says
+which source was followed, and whether the standby has since *taken over*, that is, begun to accept
+writes.
 """
 
 import hashlib
@@ -67,16 +72,17 @@ def check_source(
             f"the servers at {wanted.source} belong to the same cluster as the standby. Name "
             "another cluster as the source"
         )
-    is_known = last is not None and last.source_cluster_id == wanted.source_cluster_id
+    is_same_source = last is not None and last.source_cluster_id == wanted.source_cluster_id
     if last is not None and last.taken_over_at is not None:
-        danger = _danger_after_take_over(source, target, last, is_known)
-        case = f"{last.time_ms}"
-    elif is_known:
+        danger = _danger_after_take_over(source, target, last, is_same_source)
+        situation = f"{last.time_ms}"
+    elif is_same_source:
         return
     else:
         danger = _danger_of_unrelated_source(source, target, wanted, is_recorded=last is not None)
-        case = last.source_cluster_id if last else ""
-    code = hashlib.sha256(f"{wanted.source_cluster_id} {case}".encode()).hexdigest()[:8]
+        situation = last.source_cluster_id if last else ""
+    # The code depends on the situation, so a code left in a service file confirms no later one.
+    code = hashlib.sha256(f"{wanted.source_cluster_id} {situation}".encode()).hexdigest()[:8]
     if danger and confirmed != code:
         raise NotFollowing(
             f"{danger}. To replace the data here with that of {wanted.source}, run the command "
@@ -87,11 +93,21 @@ def check_source(
 def _danger_after_take_over(
     source: BaseHandle, target: BaseHandle, last: StandbyReport, is_known: bool
 ) -> str:
+    """Say why it is unsafe to follow again after a take-over; empty if it is safe."""
     own_id = cluster_id(target)
-    for theirs in exchange_reports(source).values():
-        has_our_data = theirs.source_cluster_id == own_id and theirs.only in ("", last.only)
-        if has_our_data and theirs.taken_over_at is not None and _is_later(theirs, last):
+    for source_report in exchange_reports(source).values():
+        has_our_data = source_report.source_cluster_id == own_id and source_report.only in (
+            "",
+            last.only,
+        )
+        if (
+            has_our_data
+            and source_report.taken_over_at is not None
+            and _is_later(source_report, last)
+        ):
             return ""  # a failback: the source followed this cluster, and then took over
+    # ``taken_over_at`` is the sum of the transaction numbers at the take-over. If the sum is still
+    # the same, nothing has been written here since.
     positions = sum(one.newest() for one in standbys_of(source, target, last.only).values())
     if is_known and positions == last.taken_over_at:
         return ""
@@ -110,16 +126,17 @@ def _is_later(theirs: StandbyReport, ours: StandbyReport) -> bool:
 def _danger_of_unrelated_source(
     source: BaseHandle, target: BaseHandle, wanted: StandbyReport, *, is_recorded: bool
 ) -> str:
+    """Say why it is unsafe to follow a source that is not the recorded one; empty if it is safe."""
     copies = {
         n: one for n, one in standbys_of(source, target, wanted.only).items() if one.is_copy()
     }
-    foreign = [name for name, one in copies.items() if not one.is_continued()]
+    not_continued = [name for name, one in copies.items() if not one.is_continued()]
     # Earlier releases stored no report. In that case, one database whose change log continues
     # proves that the source is the same.
-    if not foreign or (not is_recorded and len(foreign) < len(copies)):
+    if not not_continued or (not is_recorded and len(not_continued) < len(copies)):
         return ""
     return (
         f"{wanted.source} {'is' if is_recorded else 'may be'} another cluster than the one that "
         "was followed, and its changes cannot be applied to the standby's copies of "
-        f"{listed(foreign)}. If the original source cluster is lost, use --take-over"
+        f"{listed(not_continued)}. If the original source cluster is lost, use --take-over"
     )

@@ -3,12 +3,16 @@
 A take-over is never refused because of replication lag, and never waits for the source, which is
 usually lost. The lag is taken from the standby's last reports. If the source is still reachable, it
 is compared afterwards with the change log positions that the standby had reached.
+
+``rayft follow --take-over`` calls ``take_over``, and then tries ``compare_with_source``. A *report*
+(``StandbyReport``) is the state that ``rayft follow`` last stored in the standby. A ``Lag``
+describes one thing that the standby lacks.
 """
 
 import time
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec import structs
 
@@ -27,13 +31,19 @@ if TYPE_CHECKING:
     from rayft.client.base_handle import BaseHandle
 
 
+class Position(NamedTuple):
+    """A database's newest transaction: its identifier in the change log, and its number."""
+
+    change_id: str
+    number: int
+
+
 @dataclass(frozen=True, slots=True)
 class TakenOver:
     """The result of a take-over: the databases that now accept writes."""
 
     sources: dict[str, str]  # the address of each database's former source
-    # For each copied database: the identifier and the number of its newest transaction.
-    positions: dict[str, tuple[str, int]]
+    positions: dict[str, Position]  # of each database that has a whole copy
     reports: list[StandbyReport]
 
     @property
@@ -49,34 +59,39 @@ class TakenOver:
                 "its lag is unknown",
                 *(f"{n} may have no copy" for n in uncopied),
             ]
-        found: list[str] = []
+        messages: list[str] = []
         for report in self.reports:
-            found += judge(standby_job(report), lambda ms: time.time() - ms / 1000).problems
-            found += [str(lag) for lag in report.lags if not lag.is_problem]
+            messages += judge(standby_job(report), lambda ms: time.time() - ms / 1000).problems
+            messages += [str(lag) for lag in report.lags if not lag.is_problem]
             if not report.trouble:
-                found.append(f"what was written or denied after {report.time_text} may be missing")
+                messages.append(
+                    f"what was written or denied after {report.time_text} may be missing"
+                )
             if not (report.only or report.has_users or "users" in self.left_out):
-                found.append("the source's users, roles and grants were not followed")
-        return found
+                messages.append("the source's users, roles and grants were not followed")
+        return messages
 
 
 def take_over(target: BaseHandle, only: str = "") -> TakenOver:
     """Promote all standby databases, or ``only`` one. Raises ``NotFollowing`` if none follows."""
     standbys = standbys_of(target, target, only)
+    # The user may have given an alias. Use the database's own name.
     only = next(iter(standbys), only) if only else ""
     stored = exchange_reports(target).values()
     reports = [one for one in stored if not only or one.only in ("", only)]
     taken = TakenOver({}, {}, [one for one in reports if one.taken_over_at is None])
-    numbers = {}
+    newest_transactions = {}
     for name, standby in standbys.items():
-        numbers[name] = standby.newest()
+        newest_transactions[name] = standby.newest()
         if standby.is_copy():
-            taken.positions[name] = standby.position(), numbers[name]
+            taken.positions[name] = Position(standby.position(), newest_transactions[name])
         if standby.followed():
             taken.sources[name] = standby.take_over()
+    # Record the take-over with the transaction numbers, so that a later ``rayft follow`` can tell
+    # whether anything has been written since (``source.py``).
     for report in taken.reports:
         scope = only or report.only
-        position = numbers.get(scope, 0) if scope else sum(numbers.values())
+        position = newest_transactions.get(scope, 0) if scope else sum(newest_transactions.values())
         with suppress(QueryError):  # the take-over has succeeded anyway; a later run records it
             exchange_reports(target, structs.replace(report, only=scope, taken_over_at=position))
     if not taken.sources:
@@ -101,22 +116,24 @@ def compare_with_source(
     choice = choice if has_all else choice.for_one_database()
     take_over_ms = exchange_reports(target).get("", last).time_ms
     parts = StandbyParts(source, target, choice, last, trusting, take_over_ms=take_over_ms)
-    theirs, ours = (read_directory(one) for one in (source, target))
+    theirs = read_directory(source)
+    ours = read_directory(target)
     copies = copied_names(theirs, ours)
     lags = parts.carry(taken.sources, copies)
     if not parts.are_users_current and (lag := Denials(source, target).carry(taken.positions)):
         lags.append(lag)
     for record in theirs:
-        name, there = record.name, Standby(source, "", source, record.name)
+        name = record.name
+        at_source = Standby(source, "", source, name)  # only used to read the source's change log
         if not has_all and name not in taken.sources:
             continue
         if not record.online and name in taken.sources:
             lags.append(Lag(name, reason="possibly, since it is stopped at the source"))
         elif name not in taken.positions:
             lags.append(Lag(name, reason="it was not followed here"))
-        elif not there.is_continued(taken.positions[name][0]):
+        elif not at_source.is_continued(taken.positions[name].change_id):
             reason = "the source was reset, or no longer keeps the changes that the copy lacks"
             lags.append(Lag(name, reason=reason))
-        elif behind := there.newest() - taken.positions[name][1]:
+        elif behind := at_source.newest() - taken.positions[name].number:
             lags.append(Lag(name, behind))
     return lags

@@ -9,6 +9,9 @@ text names that choice.
 
 The *parts* are the users, the branches and the functions. To *carry* a part is to copy it to the
 standby. Each method that handles one part returns its problem, or an empty string.
+
+``cluster.py`` calls ``StandbyParts.check`` before a standby first follows a source, and then
+``carry`` every few seconds.
 """
 
 from collections.abc import Callable, Collection, Iterator
@@ -98,11 +101,12 @@ class StandbyParts:
         self.has_users = choice.users is not False and last is not None and last.has_users is True
         self._replaces_functions = replace or last is not None
         self._take_over_ms = take_over_ms
-        self.are_users_current = False
+        self.are_users_current = False  # whether the last ``carry`` has made the users equal
         self._functions: set[str] = set()  # those that the source has had
         # The last state that was sent, with its outcome. Each request is audited, so nothing is
         # sent again until the state changes.
-        self._sent: tuple[object, str] = None, ""
+        self._last_sent: object = None
+        self._last_refusal = ""
 
     def check(self, names: Collection[str]) -> None:
         """Raise ``NotFollowing`` if a part could not be carried. Nothing is changed.
@@ -165,11 +169,12 @@ class StandbyParts:
             replaces=self.has_users or bool(self._choice.users),
             take_over_ms=self._take_over_ms,
         )
-        if self._sent[0] != (request, ours):
-            self._sent = (request, ours), self._mirror(request)
-        self.are_users_current = not (self._sent[1] or is_dry_run)
+        if self._last_sent != (request, ours):
+            self._last_refusal = self._mirror(request)
+            self._last_sent = (request, ours)
+        self.are_users_current = not (self._last_refusal or is_dry_run)
         self.has_users |= self.are_users_current
-        return self._sent[1]
+        return self._last_refusal
 
     def _mirror(self, request: AccessRequest) -> str:
         """Make the standby's users equal to the source's. Returns why that is refused, if it is."""
@@ -179,6 +184,8 @@ class StandbyParts:
                 "--users would replace the standby's own users and roles, which changes or drops "
                 f"{listed(report.losing)}"
             )
+        # The leader sets one password for each request, and creates each new user by a request of
+        # its own.
         for _ in range(0 if request.is_dry_run else report.passwords_due):
             report = send_access(self._target, request)
         saved = decode_access(request.saved)
@@ -199,10 +206,10 @@ class StandbyParts:
         self._functions.update(theirs.functions)
         ours = _state(self._target, wanted).functions if self._functions else {}
         # An empty registration drops a function.
-        due = dict.fromkeys(self._functions & ours.keys(), b"") | theirs.functions
-        if due := {name: code for name, code in due.items() if code != ours.get(name)}:
+        to_send = dict.fromkeys(self._functions & ours.keys(), b"") | theirs.functions
+        if to_send := {name: code for name, code in to_send.items() if code != ours.get(name)}:
             functions = SavedFunctions(
-                due, self._target, self._trusting, replace=self._replaces_functions
+                to_send, self._target, self._trusting, replace=self._replaces_functions
             )
             functions.restore(dry_run=is_dry_run)
         if not is_dry_run:
@@ -212,6 +219,7 @@ class StandbyParts:
 
 
 def _state(db: BaseHandle, wanted: BackupRequest) -> FollowedState:
+    """Read a cluster's users or functions, in the form that a backup has."""
     return json.decode(
         in_system(db, _STATE, contents=json.encode(wanted))[0][0], type=FollowedState
     )

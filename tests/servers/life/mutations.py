@@ -173,7 +173,7 @@ _DENIAL = "create_nodes create_user grant deny_or_revoke"
 def keep_deletes_for_a_lost_cluster(patch: MonkeyPatch) -> None:
     maker = retention._other_maker
     patch.setattr(retention, "_other_maker", lambda *a: "" if "cluster" in maker(*a) else maker(*a))
-    patch.setattr(retention, "_things", lambda _: {})
+    patch.setattr(retention, "_items_in", lambda _: {})
 
 
 @mutation(f"back_up_on_schedule {_RESET} back_up_for_the_log", servers=1)

@@ -8,7 +8,7 @@ from rayft.actors.database.databases.directory import DatabaseDirectory, Databas
 from rayft.actors.database.storage.backup_file import BackupContents, DatabasesHead
 from rayft.actors.database.storage.backup_manifest import BackupRequest, GroupState, Manifest
 from rayft.backup.file_names import name_at
-from rayft.backup.order import doubts_about_newest, in_order, with_unreadable
+from rayft.backup.order import in_order, warnings_about_newest, with_unreadable
 
 
 def named(second: int) -> str:
@@ -42,7 +42,7 @@ def saved(index: int, cluster="x", rank=0, further=None, moves=None) -> BackupCo
 def test_backups_are_ordered_as_they_were_made(made: dict, doubt: str) -> None:
     backups = {named(second): backup for second, backup in made.items()}
     assert in_order(dict(sorted(backups.items()))) == list(backups)
-    said = "".join(doubts_about_newest(list(backups), backups))
+    said = "".join(warnings_about_newest(list(backups), backups))
     assert doubt in said and said.count("rayft:v1:") == 2 * bool(doubt)
 
 
