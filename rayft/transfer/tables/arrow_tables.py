@@ -3,6 +3,11 @@
 A struct becomes a map, or is flattened into columns such as ``address.city``, like a JSON object.
 Partition folders such as ``year=2024`` add a column. pandas' metadata is used to restore index and
 period columns.
+
+``ParquetTable`` implements ``Table`` (``table.py``), through which an import reads any file. Its
+constructor reads only the files' schemas, and ``blocks`` reads the rows. A *part* is one file of a
+data set, such as ``part-00001.parquet``. INT96 is Spark's timestamp type (``parquet_values.py``),
+and VARIANT is Parquet's type for JSON-like values (``parquet_variants.py``).
 """
 
 import re
@@ -53,33 +58,37 @@ class ParquetTable(Table):
         self.allows_nested = nested
         # Gives date-times in named zones the offsets of the server, once that is known.
         self.adjust: Callable[[list[Any]], list[Any]] = list
-        names: dict[str, None] = {}
-        count = 0
-        schemas = set()
+        names: dict[str, None] = {}  # the columns of all files, as an ordered set
+        row_count = 0
+        column_sets = set()
         has_variants = False
         self._partitions = typed_partitions(paths)
         for path in paths:
             with self._opened(path) as file:
                 variants = Variants(file)
-                fields = self._columns([], variants, file.schema_arrow).schema
-                count += file.metadata.num_rows
+                fields = self._arrow_table([], variants, file.schema_arrow).schema
+                row_count += file.metadata.num_rows
                 if len(set(fields.names)) < len(fields):
                     raise FileProblem(
                         f"{path}: several columns have the same name; rename all but one"
                     )
                 names |= dict.fromkeys((*_range_index(file), *fields.names))
-                schemas.add(frozenset(fields.names))
+                column_sets.add(frozenset(fields.names))
                 has_variants |= any(has_type(kind, variants.is_variant) for kind in fields.types)
             names |= dict.fromkeys(self._partitions[path])
         self._names = list(names)
-        whole = paths[0]
-        if is_part(whole):
-            whole = next(folder for folder in whole.parents if "=" not in folder.name)
-        super().__init__(table_name(paths[0]), str(whole), self._names, count, paths)
-        if whole.is_dir() and parts_in(whole) == self.paths:
-            self.sources = [whole]  # save the folder: a later export has other part files
-        self.partitions = names.keys() - frozenset().union(*schemas)
-        if len(schemas) > 1:
+        # Messages name the data set's folder, above any partition folders, and not its first part.
+        file_or_folder = paths[0]
+        if is_part(file_or_folder):
+            file_or_folder = next(
+                folder for folder in file_or_folder.parents if "=" not in folder.name
+            )
+        super().__init__(table_name(paths[0]), str(file_or_folder), self._names, row_count, paths)
+        if file_or_folder.is_dir() and parts_in(file_or_folder) == self.paths:
+            self.sources = [file_or_folder]  # save the folder: a later export has other part files
+        # The columns that come only from folder names.
+        self.partitions = names.keys() - frozenset().union(*column_sets)
+        if len(column_sets) > 1:
             self.notes.append("its parts have different columns, and are read as one table")
         if has_variants and not nested:
             self.notes.append(
@@ -90,12 +99,12 @@ class ParquetTable(Table):
     @contextmanager
     def _opened(self, path: Path, int96_unit: str = "us") -> Iterator[Any]:
         try:
-            with self._file(path, int96_unit) as file:
+            with self._open_file(path, int96_unit) as file:
                 yield file
         except (OSError, arrow.ArrowException) as error:
             raise FileProblem(f"{path} cannot be read: {error}") from None
 
-    def _file(self, path: Path, int96_unit: str) -> Any:
+    def _open_file(self, path: Path, int96_unit: str) -> Any:
         opened = partial(
             parquet.ParquetFile,
             path,
@@ -110,7 +119,7 @@ class ParquetTable(Table):
                 raise
         return opened(metadata=parquet.read_metadata(arrow.BufferReader(footer)))
 
-    def _columns(self, batches: list[Any], variants: Variants, schema: Any = None) -> Any:
+    def _arrow_table(self, batches: list[Any], variants: Variants, schema: Any = None) -> Any:
         """Build an Arrow table from batches, flattening structs unless they are stored as maps."""
         table = arrow.Table.from_batches(batches, schema)
         for number, one in enumerate(table.schema):
@@ -124,44 +133,49 @@ class ParquetTable(Table):
         """Yield all rows in blocks, with their numbers in each file in place of line numbers."""
         for path in self.paths:
             with self._opened(path) as file:
-                done = 0
+                start = 0
                 ranges = _range_index(file)
                 types = leaf_types(file)
                 variants = Variants(file)
-                for table, in_nanos in self._tables(path, file, variants):
-                    stop = done + table.num_rows
+                for table, in_nanos in self._block_pairs(path, file, variants):
+                    stop = start + table.num_rows
                     columns: dict[str, Sequence[Any]] = {
                         n: [one] * len(table) for n, one in self._partitions[path].items()
                     }
-                    columns |= {name: list(index[done:stop]) for name, index in ranges.items()}
+                    columns |= {name: list(index[start:stop]) for name, index in ranges.items()}
                     leaves = iter(types)
                     for name in table.column_names:
-                        (array,), (finer,) = table[name].chunks, in_nanos[name].chunks
+                        (array,) = table[name].chunks
+                        (array_in_nanos,) = in_nanos[name].chunks
+                        # A decimal that the mapping reads as text keeps all its digits.
                         is_decimal = arrow.types.is_decimal(array.type)
                         if is_decimal and self.read_as.get(name) == "string":
                             digits = [n if n is None else f"{n:f}" for n in array.to_pylist()]
                             array = arrow.array(digits, "string")
                         try:
-                            found = column_cells(array, finer, leaves)
+                            values = column_cells(array, array_in_nanos, leaves)
                             if has_type(array.type, variants.is_variant):
-                                found = variants.cells(found, array.type, nested=self.allows_nested)
-                            if isinstance(found, list) and has_type(array.type, _has_zone):
-                                found = self.adjust(found)
-                            columns[name] = _with_periods(file, name, array, found)
+                                values = variants.cells(
+                                    values, array.type, nested=self.allows_nested
+                                )
+                            if isinstance(values, list) and has_type(array.type, _has_zone):
+                                values = self.adjust(values)
+                            columns[name] = _with_periods(file, name, array, values)
                         except _UNREADABLE as error:
                             raise FileProblem(f"{path}: column {name!r}: {error}") from None
+                    # A column that this file lacks is null.
                     cells = [columns.get(name) or [None] * len(table) for name in self._names]
-                    yield TableBlock(np.arange(done + 1, stop + 1), cells, file=str(path))
-                    done = stop
+                    yield TableBlock(np.arange(start + 1, stop + 1), cells, file=str(path))
+                    start = stop
 
-    def _tables(self, path: Path, file: Any, variants: Variants) -> Iterator[tuple[Any, Any]]:
+    def _block_pairs(self, path: Path, file: Any, variants: Variants) -> Iterator[tuple[Any, Any]]:
         """Yield each block twice, as a pair: with INT96 read as microseconds and as nanoseconds."""
-        tables = (self._columns([one], variants) for one in file.iter_batches(BLOCK_ROWS))
+        tables = (self._arrow_table([one], variants) for one in file.iter_batches(BLOCK_ROWS))
         if INT96 not in leaf_types(file):
             yield from ((table, table) for table in tables)
             return
         with self._opened(path, "ns") as again:
-            finer = (self._columns([one], variants) for one in again.iter_batches(BLOCK_ROWS))
+            finer = (self._arrow_table([one], variants) for one in again.iter_batches(BLOCK_ROWS))
             yield from zip(tables, finer, strict=True)
 
 
@@ -176,12 +190,12 @@ def _with_serials_as_integers(path: Path) -> bytes | None:
         file.seek(max(size - 8, 0))
         file.seek(max(size - 8 - int.from_bytes(file.read(4), "little"), 0))
         footer = file.read(_FOOTER_BYTES_MAX)
-    changed = bytearray(footer)
+    patched = bytearray(footer)
     for column in _INTEGER_COLUMN.finditer(footer):
         end = column.end() + column[1][0]
         if footer.startswith(_SERIAL, end):
-            changed[end : end + len(_SERIAL)] = _INT_64
-    return None if changed == footer else b"PAR1" + bytes(changed)
+            patched[end : end + len(_SERIAL)] = _INT_64
+    return None if patched == footer else b"PAR1" + bytes(patched)
 
 
 def parts_in(folder: Path) -> list[Path]:
@@ -189,17 +203,17 @@ def parts_in(folder: Path) -> list[Path]:
 
     Returns [] if ``folder`` is not such a data set.
     """
-    found = []
+    parts = []
     for path in own_paths(folder):
         if path.name.startswith((".", "_")):  # checksums, and _SUCCESS
             continue
-        some = [path] if is_part(path) else []
+        parts_of_path = [path] if is_part(path) else []
         if path.is_dir():
-            some = parts_in(path) if "=" in path.name else []
-        if not some:
+            parts_of_path = parts_in(path) if "=" in path.name else []
+        if not parts_of_path:
             return []
-        found += some
-    return found
+        parts += parts_of_path
+    return parts
 
 
 def _range_index(file: Any) -> dict[str, range]:

@@ -1,6 +1,11 @@
 """The forms in which text files write numbers, Booleans and dates, as regular expressions.
 
 Arrow matches them with RE2, which has neither back references nor lookahead.
+
+A *form* is a pair of a type and a *convention*, which is the decimal separator or the order of day
+and month, or empty if neither matters. For example, ``1,5`` has the form ``("double", ",")``, and
+``31.12.2024`` has ``("date", "dmy")``. ``type_guess.py`` tests each column against ``PATTERNS`` to
+infer its type. An export uses them to see whether an import would misread a value.
 """
 
 import re
@@ -14,10 +19,11 @@ _MONTH: Final = r"(?:0?[1-9]|1[0-2])"
 _CLOCK: Final = r"[T ]\d\d?:\d\d(?::\d\d(?:\.\d+)?)?"
 _TIME: Final = f"(?:{_CLOCK}(?: [AP]M)?)?"
 _YEAR: Final = r"\d{4}"
-_TWO: Final = r"\d\d"
+_TWO_DIGITS: Final = r"\d\d"
 _MINUS: Final = "[-\u2212]"
 _BLANKS: Final = " \u00a0\u202f'\u2019"  # the spaces and apostrophes that separate thousands
-_UNBROKEN: Final = rf"[1-9]\d{{0,2}}(?:[{_BLANKS[1:]}]\d{{3}}){{1,4}}"
+# A number whose thousands are separated by any of those but the ordinary space: 1'234'567.
+_GROUPED_DIGITS: Final = rf"[1-9]\d{{0,2}}(?:[{_BLANKS[1:]}]\d{{3}}){{1,4}}"
 
 
 def _any_case(*words: str) -> str:
@@ -31,7 +37,8 @@ def _separated(separators: str, *parts: str) -> str:
 
 
 def _decimal(point: str, comma: str) -> str:
-    whole = rf"(?:0|[1-9]\d{{0,17}}|[1-9]\d{{0,2}}(?:{comma}\d{{3}})+|{_UNBROKEN})"
+    """Match a float with the decimal separator ``point`` and the thousands separator ``comma``."""
+    whole = rf"(?:0|[1-9]\d{{0,17}}|[1-9]\d{{0,2}}(?:{comma}\d{{3}})+|{_GROUPED_DIGITS})"
     # Digits grouped by ordinary spaces count as a number only with a fraction, since "123 456 789"
     # may be a telephone number.
     spaced = rf"[1-9]\d{{0,2}}(?:[{_BLANKS}]\d{{3}})+"
@@ -43,15 +50,15 @@ def _decimal(point: str, comma: str) -> str:
 # column must match. The first matching form wins.
 Form = tuple[str, str]
 _FORMS: Final[dict[Form, str]] = {
-    ("long", ""): rf"{_MINUS}?(?:0|[1-9]\d{{0,17}}|[1-8]\d{{18}}|{_UNBROKEN})",
+    ("long", ""): rf"{_MINUS}?(?:0|[1-9]\d{{0,17}}|[1-8]\d{{18}}|{_GROUPED_DIGITS})",
     ("long", "."): r"-?(?:0|[1-9]\d{0,17}|[1-9]\d{0,2}(?:,\d{3}){1,4})",
     ("long", ","): r"-?(?:0|[1-9]\d{0,17}|[1-9]\d{0,2}(?:\.\d{3}){1,4})",
     ("double", "."): _decimal(r"\.", ","),
     ("double", ","): _decimal(",", r"\."),
     ("boolean", ""): f"{_any_case('true', 'false')}|t|f",  # PostgreSQL writes t and f
-    ("date", ""): _separated("-/.", _YEAR, _TWO, _TWO)
+    ("date", ""): _separated("-/.", _YEAR, _TWO_DIGITS, _TWO_DIGITS)
     + f"|{_DAY}[ -]{_any_case(*MONTH_NAMES)}[ -]{_YEAR}",
-    ("localdatetime", ""): _separated("-/", _YEAR, _TWO, _TWO) + f"(?:{_CLOCK})?",
+    ("localdatetime", ""): _separated("-/", _YEAR, _TWO_DIGITS, _TWO_DIGITS) + f"(?:{_CLOCK})?",
     ("datetime", ""): rf"\d{{4}}-\d\d-\d\d{_CLOCK}(?:Z| UTC| ?[+-]\d\d(?::?\d\d)?)",
     ("date", "dmy"): _separated("./-", _DAY, _MONTH, _YEAR),
     ("date", "mdy"): _separated("/-", _MONTH, _DAY, _YEAR),
@@ -95,5 +102,9 @@ def is_rounded(text: str) -> bool:
 
 def types_of_text(text: str, reading: TextConventions) -> list[str]:
     """The types whose pattern matches ``text``, the narrowest first. ``007`` matches none."""
-    ways = ("", reading.decimal or ".", reading.dates)
-    return [kind for (kind, way), form in PATTERNS.items() if way in ways and form.fullmatch(text)]
+    conventions = ("", reading.decimal or ".", reading.dates)
+    return [
+        kind
+        for (kind, convention), pattern in PATTERNS.items()
+        if convention in conventions and pattern.fullmatch(text)
+    ]

@@ -2,6 +2,11 @@
 
 An empty cell is ``None``, and an empty cell in quotes is an empty string, as in
 ``neo4j-admin database import``. Quotes also protect blanks, and text such as ``NULL`` (``Quoted``).
+
+``read_blocks`` reads a file in pieces of about a million characters. It gives each piece to Arrow's
+fast reader (``_regular_block``). If the piece is not strictly RFC 4180, or has rows of another
+width, Rayft's own lenient reader parses it (``_irregular_block``). ``TextCells`` is a column of
+texts in an Arrow array.
 """
 
 from collections.abc import Iterator, Sequence
@@ -61,10 +66,12 @@ def read_blocks(
     mark = partial(_marked, protected)
     line = 1
     for piece in pieces:
-        if not trims and (found := _regular_block(piece, line, delimiter, width, protected)):
-            block, line = found
+        if not trims and (regular := _regular_block(piece, line, delimiter, width, protected)):
+            block, line = regular
             yield _without_empty(block)
             continue
+        # A quoted cell may continue in later pieces. The reader takes as many as it needs, and sets
+        # ``next_line`` when a piece ends with a whole record.
         rest = chain([piece], pieces)
         for records in read_records(
             rest, delimiter, lenient=True, trims=trims, line=line, convert_quoted=mark
@@ -88,11 +95,11 @@ def _regular_block(
     # The empty line keeps Arrow from dropping a byte order mark within the file.
     line_end = b"" if text[-1] == "\n" else b"\n"
     data = b"\n%b%b" % (text.encode("utf-8", "surrogatepass"), line_end)
-    codes = np.frombuffer(data, np.uint8)
-    quotes = np.flatnonzero(codes == _QUOTE) if '"' in text else np.arange(0)
-    if not _are_regular(codes, quotes, delimiter):
+    byte_values = np.frombuffer(data, np.uint8)
+    quotes = np.flatnonzero(byte_values == _QUOTE) if '"' in text else np.arange(0)
+    if not _are_regular(byte_values, quotes, delimiter):
         return None
-    if "\r" in text and (codes[np.flatnonzero(codes == _CR) + 1] != _LF).any():
+    if "\r" in text and (byte_values[np.flatnonzero(byte_values == _CR) + 1] != _LF).any():
         return None
     names = list(map(str, range(width)))
     try:
@@ -111,26 +118,34 @@ def _regular_block(
     except arrow.ArrowInvalid:
         return None
     columns = [TextCells(column.combine_chunks()) for column in table.columns]
-    if not len(quotes) and np.count_nonzero(codes == _LF) == len(table) + 1:
+    if not len(quotes) and np.count_nonzero(byte_values == _LF) == len(table) + 1:
         return TableBlock(line + np.arange(len(table)), columns), line + len(table)
     # Arrow tells neither the line of a record, nor which cells had quotes, so find both in the
-    # bytes. ``stops`` becomes the position of the separator before each cell (before each record,
-    # if there are no quotes).
-    breaks = np.flatnonzero(codes == _LF)
-    stops = np.flatnonzero((codes == _LF) | (codes == ord(delimiter))) if len(quotes) else breaks
+    # bytes. ``separators`` becomes the position of the separator before each cell (before each
+    # record, if there are no quotes).
+    line_feeds = np.flatnonzero(byte_values == _LF)
+    separators = (
+        np.flatnonzero((byte_values == _LF) | (byte_values == ord(delimiter)))
+        if len(quotes)
+        else line_feeds
+    )
     # A separator after an odd number of quotes is inside a cell. The last one precedes no cell.
-    stops = stops[quotes.searchsorted(stops) % 2 == 0][:-1]
+    separators = separators[quotes.searchsorted(separators) % 2 == 0][:-1]
     # Drop the line breaks that precede an empty line, because Arrow skips such lines.
-    stops = stops[(codes[stops] != _LF) | ((codes[stops + 1] != _LF) & (codes[stops + 1] != _CR))]
+    separators = separators[
+        (byte_values[separators] != _LF)
+        | ((byte_values[separators + 1] != _LF) & (byte_values[separators + 1] != _CR))
+    ]
     if len(quotes):
-        has_quotes = (codes[stops + 1] == _QUOTE).reshape(-1, width).T
+        has_quotes = (byte_values[separators + 1] == _QUOTE).reshape(-1, width).T
         columns = list(map(partial(_marked_column, protected), columns, has_quotes))
-    lines = line + breaks.searchsorted(stops[codes[stops] == _LF])
-    return TableBlock(lines, columns), line + len(breaks) - 1
+    lines = line + line_feeds.searchsorted(separators[byte_values[separators] == _LF])
+    return TableBlock(lines, columns), line + len(line_feeds) - 1
 
 
 def _are_regular(codes: Bytes, quotes: IntArray, delimiter: str) -> bool:
     """Whether each quote begins a cell, ends one, or is doubled within one."""
+    # The byte before each opening quote, and the byte after each closing quote.
     outside = np.append(codes[quotes[::2] - 1], codes[quotes[1::2] + 1])
     allowed = [_QUOTE, _CR, _LF, ord(delimiter)]
     return len(quotes) % 2 == 0 and bool(np.isin(outside, allowed).all())
@@ -158,11 +173,11 @@ def _irregular_block(records: Records, width: int, cuts: bool) -> TableBlock:
     lines: list[int] = []
     cells: list[Any] = []
     broken: list[tuple[int, str]] = []
-    for at, (line, row) in enumerate(
+    for position, (line, row) in enumerate(
         zip(records.first_lines.tolist(), records.rows(), strict=True)
     ):
-        if at in records.faults:
-            broken.append((line, str(records.faults[at])))
+        if position in records.faults:
+            broken.append((line, str(records.faults[position])))
         elif not cuts and any(cell is not None for cell in row[width:]):
             reason = f"the row has {len(row)} cells, and there are {width} columns"
             broken.append((line, f"{reason}. Is a cell with a delimiter not in quotes?"))

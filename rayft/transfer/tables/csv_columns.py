@@ -7,6 +7,12 @@ infers one.
 ``ImportColumn.vector`` converts a block of cells. It first tries the methods named ``*_at_once``,
 which convert a whole block, and falls back on ``value`` for single cells. A *misfit* is a cell that
 lacks its column's type, such as "unknown" among numbers.
+
+For example, the header ``born:date`` gives ``ImportColumn(name="born", type="date")``, whose
+``vector`` turns the cells ``["1984-05-01", "x"]`` into one date and an error for row 1.
+``parse_header`` makes the columns of a header. A *vector* is the engine's typed column of values.
+Cells arrive as a Python list, as ``TextCells`` (texts in an Arrow array), or as ``TypedCells`` (a
+vector already, as from Parquet).
 """
 
 import re
@@ -81,8 +87,9 @@ class ImportColumn:
     role: str = ""  # one of ROLES, or empty for a property
     type: str = "string"
     space: str = ""  # the id space
+    # the decimal separator, the order of dates, the marks of missing values, and so on
     reading: TextConventions = DEFAULT_READING
-    escaped: bool = False
+    escaped: bool = False  # whether the file has the marker column ``ESCAPED``
     exact: bool = False  # spaces around the labels or the relationship type in a cell are kept
     trimmed: bool = False  # blanks around a cell are dropped, and an empty cell is a missing value
     declared: bool = False  # whether the header has named the type
@@ -119,18 +126,22 @@ class ImportColumn:
         return [new if isinstance(old, str) else old for old, new in zip(cells, texts, strict=True)]
 
     def _cleaned_texts(self, cells: TextCells) -> TextCells:
+        """The same as ``cleaned``, for a column that has only texts."""
         quoted = cells.quoted
         cells = cells if quoted is None else TextCells(cells.array)
         stripped = cells.stripped() if self.trimmed else cells
         is_blank = (stripped.lengths == 0) & self.trimmed
         nulls = self.reading.nulls
-        plain = stripped.with_nulls(is_blank | stripped.among(nulls) if nulls else is_blank)
+        cleaned = stripped.with_nulls(is_blank | stripped.among(nulls) if nulls else is_blank)
         if quoted is None or self.type not in ("string", NATIVE) or not self.trimmed:
-            return plain
+            return cleaned
         if self.type == NATIVE:  # blanks alone are missing, as among the dates of a workbook
             quoted = quoted & ~(is_blank & (cells.lengths > 0))
-        kept = stripped if self.trims_members else cells
-        return plain.replaced(quoted, kept.with_nulls(kept.among(nulls) & self.force_null))
+        # Put the quoted cells back, as far as the options let quotes protect them.
+        protected = stripped if self.trims_members else cells
+        return cleaned.replaced(
+            quoted, protected.with_nulls(protected.among(nulls) & self.force_null)
+        )
 
     def vector(self, cells: Sequence[Any], nested: bool = False) -> tuple[Vector, dict[int, str]]:
         """Parse cells into a vector, and return it with an error message for each bad row.
@@ -141,35 +152,46 @@ class ImportColumn:
             if self.is_type_of(cells):
                 return cells.vector, {}
             cells = cells if isinstance(cells, TextCells) else list(cells)
-        kinds = {str} if isinstance(cells, TextCells) else set(map(type, cells)) - {NoneType}
+        cell_classes = {str} if isinstance(cells, TextCells) else set(map(type, cells)) - {NoneType}
         values: Sequence[Any]
-        if len(kinds) == 1 and _are_values(self.type, next(iter(kinds)), cells):
+        # Try the cheapest way first: the cells may be the column's values already.
+        if len(cell_classes) == 1 and _are_values(self.type, next(iter(cell_classes)), cells):
             values = cells
-        elif (unit := _UNITS.get((self.type, frozenset(kinds)))) and (
+        elif (unit := _UNITS.get((self.type, frozenset(cell_classes)))) and (
             moments := python_moments(cells, unit)
         ):
+            # Python's dates and date-times were converted at once.
             return moments, {}
-        elif kinds <= {str}:
+        elif cell_classes <= {str}:
+            # Texts stay as they are in a column of text, and are parsed in any other column.
             if self.type in ("string", NATIVE) and not self.escaped:
-                if isinstance(cells, TextCells) or not _HALF.search("".join(filter(None, cells))):
+                if isinstance(cells, TextCells) or not _SURROGATE.search(
+                    "".join(filter(None, cells))
+                ):
                     return Vector.objects(list(cells), Kind.STRING), {}
-                return _vector_of([_HALF_PAIR if c and _HALF.search(c) else c for c in cells])
+                return _vector_of(
+                    [_SURROGATE_ERROR if c and _SURROGATE.search(c) else c for c in cells]
+                )
             return self._parsed(TextCells.of(cells) or TextCells.picked(cells), nested)
         else:
-            values = [self._attempt(cell, nested) for cell in cells]
+            # Cells of mixed classes are converted one by one.
+            values = [self._value_or_error(cell, nested) for cell in cells]
         return _vector_of(values)
 
     def _parsed(self, cells: TextCells, nested: bool) -> tuple[Vector, dict[int, str]]:
+        """Parse a column of texts, at once if possible. The result is as for ``vector``."""
         at_once = self._split_at_once if self.is_list else self._parsed_at_once
-        if cells and (found := at_once(cells)) is not None:
-            return found, {}
+        if cells and (parsed := at_once(cells)) is not None:
+            return parsed, {}
         # Parse each distinct value once, because values repeat and most types are slow to parse.
-        texts, places = cells.distinct()
-        vector, wrong = _vector_of([self._attempt(text, nested) for text in texts])
+        texts, distinct_positions = cells.distinct()
+        vector, errors = _vector_of([self._value_or_error(text, nested) for text in texts])
         if self.type in ("date", "localdatetime"):  # so that they are encoded at once
             vector = as_cells(vector) or vector
-        rows = np.flatnonzero(np.isin(places, list(wrong))).tolist()
-        return vector.take(places), {row: wrong[places.item(row)] for row in rows}
+        rows = np.flatnonzero(np.isin(distinct_positions, list(errors))).tolist()
+        return vector.take(distinct_positions), {
+            row: errors[distinct_positions.item(row)] for row in rows
+        }
 
     def _split_at_once(self, cells: TextCells) -> Vector | None:
         """Parse a column of lists of plain members; None if each cell needs the full parser."""
@@ -190,12 +212,12 @@ class ImportColumn:
         if isinstance(cells, TextCells):
             return self.type in (NATIVE, "string") and not self.escaped
         vector = cells.vector
-        if isinstance(vector, TemporalVector) and vector.type is _DATED.get(self.type):
+        if isinstance(vector, TemporalVector) and vector.type is _DATE_TYPES.get(self.type):
             return True
-        own = _TYPE_OF_KIND.get(vector.kind, NATIVE)
+        cells_type = _TYPE_OF_KIND.get(vector.kind, NATIVE)
         if isinstance(vector, ListVector):
-            own = f"{_TYPE_OF_KIND.get(vector.elements().kind)}[]"
-        return self.type in (NATIVE, own) and not self.escaped
+            cells_type = f"{_TYPE_OF_KIND.get(vector.elements().kind)}[]"
+        return self.type in (NATIVE, cells_type) and not self.escaped
 
     def _parsed_at_once(self, cells: TextCells) -> Vector | None:
         """Parse a column of plain numbers or dates; None if each cell needs the full parser."""
@@ -204,16 +226,19 @@ class ImportColumn:
             form = PATTERNS.get((self.type, ""))
             if form is None or not (cells.matching(form) | cells.nulls).all():
                 return None
+        # The bytes of all texts, one after the other.
         data = text_buffers(cells.array.drop_null())[1]
         if self.type == "date":
             return _cast(cells, "date32")
-        if self.type in _DATED:
+        if self.type in _DATE_TYPES:
             in_utc = self.reading.timezone == "Z"
-            return parsed_bytes(data, cells.lengths - cells.nulls, _DATED[self.type], "T ", in_utc)
+            return parsed_bytes(
+                data, cells.lengths - cells.nulls, _DATE_TYPES[self.type], "T ", in_utc
+            )
         kind = _NUMBERS.get(self.type)
         if kind is None or (self.reading.decimal == "," and kind == "double"):
             return None
-        if self.refuses_zeros and cells.matching(_PADDED).any():
+        if self.refuses_zeros and cells.matching(_LEADING_ZERO).any():
             return None
         if self.refuses_zeros and self.has_ids and kind == "double":
             return None
@@ -222,7 +247,7 @@ class ImportColumn:
             return None
         return _cast(cells, kind)
 
-    def _attempt(self, cell: Any, nested: bool) -> Any:
+    def _value_or_error(self, cell: Any, nested: bool) -> Any:
         """Parse a cell, and return the error instead of raising it."""
         try:
             return None if cell is None else self.value(cell, nested)
@@ -247,7 +272,7 @@ class ImportColumn:
             return unguarded(cell) if self.escaped else cell
         if cell == "":
             return None
-        if self.refuses_zeros and self.type in _NUMBERS and _PADDED.fullmatch(cell):
+        if self.refuses_zeros and self.type in _NUMBERS and _LEADING_ZERO.fullmatch(cell):
             raise ValueError(
                 f"a number would lose the leading zero of {cell!r}. Give the column the type "
                 f"string, or choose {self.type} with {option('column')}, or in a mapping with "
@@ -277,17 +302,17 @@ class ImportColumn:
 
     def _text_value(self, cell: str) -> Any:
         """Parse a text as the first type that fits it, or else return it unchanged."""
-        kinds = types_of_text(cell, self.reading)
+        candidate_types = types_of_text(cell, self.reading)
         if self.type == "double":
             self._refuse_changed_id(cell)
-        elif kinds == ["double"] and (self._is_code(cell) or self._is_changed_id(cell)):
+        elif candidate_types == ["double"] and (self._is_code(cell) or self._is_changed_id(cell)):
             return cell
         # Try the column's own type first only where that is safe. The parsers are lenient: they
         # would read 007 as a number, and 2024 as a date.
-        is_date = self.type in kinds or (not kinds and _ISO_DAY.match(cell))
-        if self.type not in _NUMBERS and (is_date or self.type not in _DATED):
-            kinds.insert(0, self.type)
-        for kind in kinds:
+        is_date = self.type in candidate_types or (not candidate_types and _ISO_DAY.match(cell))
+        if self.type not in _NUMBERS and (is_date or self.type not in _DATE_TYPES):
+            candidate_types.insert(0, self.type)
+        for kind in candidate_types:
             with suppress(ValueError):
                 return parse_scalar(cell, kind, self.reading)
         return cell
@@ -316,7 +341,10 @@ class ImportColumn:
         """Convert a cell that has a type already, as those of Parquet files do."""
         if isinstance(cell, list) and self.is_list:
             kinds = set(map(type, cell))
-            if Decimal in kinds or (self.type in _OF_NUMBERS and kinds and kinds <= {int, float}):
+            # Decimals and numbers are converted to the list's member type.
+            if Decimal in kinds or (
+                self.type in _LISTS_THAT_TAKE_NUMBERS and kinds and kinds <= {int, float}
+            ):
                 cell = [float(one) if self.type == "double[]" else str(one) for one in cell]
             if self.type in ("string[]", "long[]", "double[]", "boolean[]"):
                 return native_value(cell, nested)
@@ -345,11 +373,11 @@ _TYPE_OF_KIND: Final = {
     Kind.FLOAT: "double",
     Kind.STRING: "string",
 }
-_DATED: Final = {name: kind for kind, name in TEMPORAL_NAMES.items() if "date" in name}
-_OF_NUMBERS: Final = ("double[]", "string[]")
-_HALF: Final = re.compile("[\ud800-\udfff]")
-_HALF_PAIR: Final = ValueError("the text has half of a surrogate pair, which is no character")
-_PADDED: Final = re.compile(r" *0\d+(?:[.,]\d+)? *")
+_DATE_TYPES: Final = {name: kind for kind, name in TEMPORAL_NAMES.items() if "date" in name}
+_LISTS_THAT_TAKE_NUMBERS: Final = ("double[]", "string[]")
+_SURROGATE: Final = re.compile("[\ud800-\udfff]")
+_SURROGATE_ERROR: Final = ValueError("the text has half of a surrogate pair, which is no character")
+_LEADING_ZERO: Final = re.compile(r" *0\d+(?:[.,]\d+)? *")
 _ISO_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
 _HEXADECIMAL: Final = re.compile(r"\d+[eE]\d+")
 _EXACT_FLOAT_MAX: Final = 2**53
@@ -363,15 +391,19 @@ _NUMBERS: Final = {
 
 def _vector_of(values: Sequence[Any]) -> tuple[Vector, dict[int, str]]:
     """Build a vector with null for each ``ValueError``, and return it with the messages."""
-    wrong = {row: str(v) for row, v in enumerate(values) if type(v) is ValueError}
-    if wrong:
+    errors = {row: str(v) for row, v in enumerate(values) if type(v) is ValueError}
+    if errors:
         values = [None if type(value) is ValueError else value for value in values]
     try:
-        return Vector.from_values(values), wrong
+        return Vector.from_values(values), errors
     except OverflowError:  # some integers do not fit into 64 bits
-        large = [n for n, v in enumerate(values) if type(v) is int and not -(2**63) <= v < 2**63]
-        wrong |= {row: f"{values[row]} does not fit into 64 bits" for row in large}
-        return Vector.from_values([None if n in wrong else v for n, v in enumerate(values)]), wrong
+        too_large = [
+            n for n, v in enumerate(values) if type(v) is int and not -(2**63) <= v < 2**63
+        ]
+        errors |= {row: f"{values[row]} does not fit into 64 bits" for row in too_large}
+        return Vector.from_values(
+            [None if n in errors else v for n, v in enumerate(values)]
+        ), errors
 
 
 def _cast(cells: TextCells, kind: str) -> Vector | None:
@@ -446,8 +478,8 @@ def _column(text: str, file: str, reading: TextConventions) -> ImportColumn:
             name, role, id_type or "string", space or "", reading, declared=bool(id_type)
         )
     base = kind.removesuffix("[]")
-    known = "boolean" if base.lower() == "bool" else base.lower()  # Neptune writes Bool
-    if known not in TYPES:
+    base_type = "boolean" if base.lower() == "bool" else base.lower()  # Neptune writes Bool
+    if base_type not in TYPES:
         if " " in text or not name:  # in "Time: start", the colon is part of the name
             return ImportColumn(text, "", "string", reading=reading)
         raise FileProblem(
@@ -458,7 +490,7 @@ def _column(text: str, file: str, reading: TextConventions) -> ImportColumn:
     if zone:
         reading = replace(reading, timezone=zone)
     suffix = kind[len(base) :]
-    kind = known + suffix + (options or "" if known == "vector" else "")
+    kind = base_type + suffix + (options or "" if base_type == "vector" else "")
     return ImportColumn(name, "", kind, reading=reading, declared=True)
 
 

@@ -9,6 +9,9 @@ r"""CSV dialects, which differ in their quoting and escaping, and their detectio
 
 There is only one parser, for RFC 4180. For the other dialects, characters that it would
 misinterpret are replaced by Unicode noncharacters before parsing, and restored afterwards.
+
+``csv_tables.py`` calls ``find_dialect`` for each file, and then reads it with
+``CsvDialect.blocks``. The replacements are called *stand-ins*.
 """
 
 import io
@@ -32,21 +35,25 @@ from rayft.transfer.text_files import TextFile
 NULL_CELL: Final = "\\N"
 
 _ESCAPE: Final = re.compile(r"\\(.)", re.DOTALL)
+# the character that each escape stands for
 _LETTERS: Final = dict(zip("0bfnrtvZ", "\0\b\f\n\r\t\v\x1a", strict=True))
 _ESCAPABLE: Final = frozenset({*_LETTERS, *"N\\\"'\r\n"})
 _SWAPPED: Final = str.maketrans("'\"", "\"'")
 
+# The stand-ins for a literal quote, carriage return, line feed and delimiter, in that order.
 _STAND_INS: Final = "\ufdd0\ufdd1\ufdd2\ufdd3"
 _STAND_IN: Final = re.compile("|".join(_STAND_INS).encode())
 
 
 @dataclass(frozen=True, slots=True)
 class CsvDialect:
+    """One way in which a CSV file quotes and escapes its cells."""
+
     name: str
     has_quotes: bool
     has_escapes: bool
     note: str  # shown to the user when this dialect was detected, not specified
-    escape: re.Pattern[str] = _ESCAPE
+    escape: re.Pattern[str] = _ESCAPE  # matches one escape sequence
     swaps_quotes: bool = False  # whether an apostrophe is the quote, and a quote is text
 
     @contextmanager
@@ -80,14 +87,25 @@ class CsvDialect:
             raise FileProblem(f"{file.path}:{error.line}: {error}") from None
 
 
-_CSV: Final = CsvDialect("csv", True, False, "")
-_MYSQL: Final = CsvDialect("mysql", True, True, "a backslash is an escape")
-_TEXT: Final = CsvDialect(
-    "text", False, True, "a backslash is an escape, and quotes are plain text"
+_CSV: Final = CsvDialect("csv", has_quotes=True, has_escapes=False, note="")
+_MYSQL: Final = CsvDialect(
+    "mysql", has_quotes=True, has_escapes=True, note="a backslash is an escape"
 )
-_PLAIN: Final = CsvDialect("plain", False, False, "quotes are part of the text")
-_LEGACY: Final = CsvDialect("legacy", True, True, "", escape=re.compile(r'\\(["\\])'))
-_APOSTROPHES: Final = CsvDialect("apostrophes", True, False, "", swaps_quotes=True)
+_TEXT: Final = CsvDialect(
+    "text",
+    has_quotes=False,
+    has_escapes=True,
+    note="a backslash is an escape, and quotes are plain text",
+)
+_PLAIN: Final = CsvDialect(
+    "plain", has_quotes=False, has_escapes=False, note="quotes are part of the text"
+)
+_LEGACY: Final = CsvDialect(
+    "legacy", has_quotes=True, has_escapes=True, note="", escape=re.compile(r'\\(["\\])')
+)
+_APOSTROPHES: Final = CsvDialect(
+    "apostrophes", has_quotes=True, has_escapes=False, note="", swaps_quotes=True
+)
 DIALECTS: Final = {one.name: one for one in (_CSV, _MYSQL, _TEXT, _PLAIN, _LEGACY, _APOSTROPHES)}
 
 
@@ -141,11 +159,14 @@ def find_dialect(file: TextFile, delimiter: str, width: int, is_header_quoted: b
     Backslash escapes are preferred if the file has ``\N`` for null, and all its other backslashes
     are valid escapes.
     """
-    escaped, has_nulls = _backslashes(file, delimiter) if file.has_backslashes else (set(), False)
-    can_escape = bool(escaped - {"N"}) and escaped <= _ESCAPABLE | {delimiter}
+    after_backslash, has_nulls = (
+        _backslashes(file, delimiter) if file.has_backslashes else (set(), False)
+    )
+    can_escape = bool(after_backslash - {"N"}) and after_backslash <= _ESCAPABLE | {delimiter}
+    # List the plausible dialects, the preferred one first.
     quoted, unquoted = (_MYSQL, _TEXT) if can_escape and has_nulls else (_CSV, _PLAIN)
     candidates = [quoted, _CSV]
-    if can_escape and '"' in escaped:
+    if can_escape and '"' in after_backslash:
         candidates.append(_MYSQL)
     if not file.has_quotes:
         candidates = [_TEXT if quoted is _MYSQL else _CSV]
@@ -153,13 +174,17 @@ def find_dialect(file: TextFile, delimiter: str, width: int, is_header_quoted: b
         # A tab-separated file with \N is probably PostgreSQL's text format, so the unquoted dialect
         # wins a tie.
         candidates.insert(0 if has_nulls and delimiter == "\t" else len(candidates), unquoted)
+    # If there is a choice, read the file with each, until one has no bad records.
     best = candidates[0]
-    fewest = 2**63
+    fewest_faults = 2**63
     if len(set(candidates)) > 1:
         for dialect in dict.fromkeys(candidates):
-            if fewest and (faults := _faults(dialect, file, delimiter, width)) < fewest:
+            if (
+                fewest_faults
+                and (faults := _faults(dialect, file, delimiter, width)) < fewest_faults
+            ):
                 best = dialect
-                fewest = faults
+                fewest_faults = faults
     if can_escape and delimiter == "\t" and not best.has_escapes:
         return replace(
             best, note=r"\n and the like stay two characters, which the dialect text would convert"
@@ -171,6 +196,7 @@ def _backslashes(file: TextFile, delimiter: str) -> tuple[set[str], bool]:
     r"""Find the characters that follow a backslash in a file, and whether a cell is ``\N``."""
     escaped: set[str] = set()
     has_nulls = False
+    # Matches \N with a delimiter or a line end on both sides.
     null = re.compile(rf"\\N(?<![^\n{re.escape(delimiter)}]\\N)(?![^\r\n{re.escape(delimiter)}])")
     with file.open() as lines:
         while text := lines.read(BLOCK_CHARS) + lines.readline():

@@ -1,4 +1,9 @@
-"""Guesses the delimiter and the header of a CSV file from its first lines."""
+"""Guesses the delimiter and the header of a CSV file from its first lines.
+
+``csv_tables.py`` calls ``find_layout`` for each file. The delimiter is the one that splits the most
+sampled records into equally many cells. ``headers.py`` then finds the header, which may stand below
+titles and comments. A *graph header* has columns of ``neo4j-admin`` or Neptune, such as ``:ID``.
+"""
 
 import re
 from collections import Counter
@@ -31,7 +36,7 @@ class CsvLayout:
     """The delimiter and the header of a CSV file."""
 
     delimiter: str
-    found: Header = field(default_factory=Header)
+    found: Header = field(default_factory=Header)  # the header's names and line numbers
     has_numbers: bool = False  # whether a name stands above a column of numbers
 
     @property
@@ -58,28 +63,35 @@ def find_layout(
     ``origin`` if those are empty.
     """
     sample = list(islice(lines, 4 * SAMPLE_ROWS))
-    declared = _SEPARATOR.fullmatch(sample[0].strip()) if sample else None
-    if declared:  # Excel's "sep=;" line names the delimiter
-        delimiter = declared[1]
+    sep_line = _SEPARATOR.fullmatch(sample[0].strip()) if sample else None
+    if sep_line:  # Excel's "sep=;" line names the delimiter
+        delimiter = sep_line[1]
         sample[0] = "\n"
     is_guessed = not delimiter
+    # Blank the lines above a named header, which keeps the line numbers.
     skipped = max(named.start - 1, 0)
     sample[:skipped] = ["\n"] * skipped
     delimiter = delimiter or max(DELIMITERS, key=lambda one: _regularity(sample, one))
-    found = _sample_records(sample, delimiter)
-    if not (found or named):
+    records = _sample_records(sample, delimiter)
+    if not (records or named):
         return CsvLayout(delimiter)
-    rows = [cells for _, cells in found]
-    numbers = [line for line, _ in found]
-    header = named_header(rows, numbers, named, origin) if named else _guessed_header(rows, numbers)
-    below = [row for line, row in found if line >= header.lines.stop and row != header.names]
-    layout = CsvLayout(delimiter, header, has_numbers([header.names, *below]))
+    rows = [cells for _, cells in records]
+    line_numbers = [line for line, _ in records]
+    header = (
+        named_header(rows, line_numbers, named, origin)
+        if named
+        else _guessed_header(rows, line_numbers)
+    )
+    data_rows = [row for line, row in records if line >= header.lines.stop and row != header.names]
+    layout = CsvLayout(delimiter, header, has_numbers([header.names, *data_rows]))
+    # A file with one column of values such as "a;b" only seems to be split by semicolons.
     if is_guessed and delimiter in _WITHIN_CELLS and len(rows[0]) == 1:
-        return _as_one_column(layout, _sample_records(sample, ","), below)
+        return _as_one_column(layout, _sample_records(sample, ","), data_rows)
     return layout
 
 
 def _guessed_header(rows: Sequence[Cells], lines: Sequence[int]) -> Header:
+    """Guess the header. A row that names graph columns or types wins over any later row."""
     header = find_header(rows, lines)
     for place, (line, cells) in enumerate(zip(lines, rows, strict=True)):
         is_declared = _has_graph_column(cells) or any(map(is_types_header, cells))
@@ -89,23 +101,35 @@ def _guessed_header(rows: Sequence[Cells], lines: Sequence[int]) -> Header:
 
 
 def _as_one_column(
-    layout: CsvLayout, found: Sequence[tuple[int, Cells]], below: Sequence[Cells]
+    layout: CsvLayout, comma_records: Sequence[tuple[int, Cells]], data_rows: Sequence[Cells]
 ) -> CsvLayout:
-    """Decide whether a first line without a delimiter is a title, or the only column's name."""
-    if not found or any(len(cells) > 1 for _, cells in found):
+    """Decide whether a first line without a delimiter is a title, or the only column's name.
+
+    For example, ``tags`` above ``a;b`` and ``c;d`` may name one column of lists, or be the title of
+    a table with the header ``a;b``. ``layout`` is the reading with the guessed delimiter.
+    ``comma_records`` is the same sample split at commas, which gives single cells if the file has
+    one column.
+    """
+    if not comma_records or any(len(cells) > 1 for _, cells in comma_records):
         return layout
-    (line, first), *_ = found
+    (line, first), *_ = comma_records
     header = layout.found
-    column = Header(first, range(line, line + 1), is_guessed=header.is_guessed)
-    if len(header.names) == 1 or 2 * sum(len(row) == 1 for row in below) > len(below):
-        return CsvLayout(",", column)
-    is_set_apart = str(first[0]).startswith("#") or found[1][0] > line + 1
+    single_column_header = Header(first, range(line, line + 1), is_guessed=header.is_guessed)
+    # One column: the header, or most rows, have no delimiter either.
+    if len(header.names) == 1 or 2 * sum(len(row) == 1 for row in data_rows) > len(data_rows):
+        return CsvLayout(",", single_column_header)
+    # A title: it is a comment or followed by an empty line, or the next line is a clear header.
+    is_set_apart = str(first[0]).startswith("#") or comma_records[1][0] > line + 1
     if is_set_apart or layout.has_numbers or layout.has_graph_header:
         return layout
+    # One column: the supposed header is too short, or its names recur as values.
     names = {*header.names} - {None}
-    if any(len(row) > len(header.names) or not names.isdisjoint(row) for row in below):
-        return CsvLayout(",", column)
-    return replace(layout, found=replace(header, above=str(first[0]), other_lines=column.lines))
+    if any(len(row) > len(header.names) or not names.isdisjoint(row) for row in data_rows):
+        return CsvLayout(",", single_column_header)
+    # Both readings are possible. Record the other one, so that the user is asked.
+    return replace(
+        layout, found=replace(header, above=str(first[0]), other_lines=single_column_header.lines)
+    )
 
 
 def _has_graph_column(cells: Sequence[str | None]) -> bool:
@@ -115,15 +139,15 @@ def _has_graph_column(cells: Sequence[str | None]) -> bool:
 
 def _sample_records(sample: Sequence[str], delimiter: str) -> list[tuple[int, Cells]]:
     """Parse the first non-empty records of some lines, and return each with its line number."""
-    found: list[tuple[int, Cells]] = []
+    sampled: list[tuple[int, Cells]] = []
     try:
         for records in read_records(["".join(sample)], delimiter, lenient=True):
-            for at, cells in enumerate(records.rows()):
-                if at not in records.faults and cells.count(None) < len(cells):
-                    found.append((records.first_lines.item(at), cells))
+            for position, cells in enumerate(records.rows()):
+                if position not in records.faults and cells.count(None) < len(cells):
+                    sampled.append((records.first_lines.item(position), cells))
     except BadRecord:
         pass  # reading reports the error later; the sample may also end within quotes
-    return found[:SAMPLE_ROWS]
+    return sampled[:SAMPLE_ROWS]
 
 
 def _regularity(sample: Sequence[str], delimiter: str) -> tuple[int, int]:

@@ -7,6 +7,10 @@ others (``csv_types.py``). Only the last row settles that, so the rows first go 
 
 A value's *form* is its JSON representation that keeps its type (``typed_form``). The *guard* is an
 apostrophe before text that a spreadsheet would run as a formula.
+
+``typed_csv_lines`` makes two passes. The first shows each batch to a ``_ColumnSurvey`` for each
+column, and writes it to the temporary file as a *piece*. The second writes the header, and turns
+the pieces into cells. A column of one plain type travels as an Arrow array, and any other as forms.
 """
 
 import re
@@ -84,27 +88,27 @@ def typed_csv_lines(
     """The same as ``csv_lines`` without ``raw``, for rows that come in batches of columns."""
     surveys = list(map(_ColumnSurvey, columns))
     has_empty_rows = False
-    sizes = []
+    batch_sizes = []
     with tempfile.SpooledTemporaryFile(_IN_MEMORY_BYTES_MAX, dir=spool_directory()) as spool:
         for batch in batches:
-            pieces = list(map(_surveyed, surveys, batch))
+            pieces = list(map(_survey_and_pack, surveys, batch))
             has_empty_rows |= not np.any([one.present() for one in batch], axis=0).all()
-            sizes.append(spool.write(msgspec.msgpack.encode(pieces)))
+            batch_sizes.append(spool.write(msgspec.msgpack.encode(pieces)))
         header = [_quoted(guarded(name)) for name in columns]
-        is_typed = has_empty_rows or not all(survey.is_guessed_right for survey in surveys)
-        is_typed |= any(map(seems_typed, columns))
-        if is_typed:
+        needs_types = has_empty_rows or not all(survey.is_guessed_right for survey in surveys)
+        needs_types |= any(map(seems_typed, columns))
+        if needs_types:
             header.append(_quoted(types_header({one.name: one.type for one in surveys})))
         yield ",".join(header)
         spool.seek(0)
-        for size in sizes:
+        for size in batch_sizes:
             pieces = msgspec.msgpack.decode(spool.read(size))
             for row in zip(*map(_piece_cells, surveys, pieces), strict=True):
                 line = ",".join(row)
-                yield f"{line},{'' if any(row) else EMPTY_ROW}" if is_typed else line
+                yield f"{line},{'' if any(row) else EMPTY_ROW}" if needs_types else line
 
 
-def _surveyed(survey: _ColumnSurvey, column: WireColumn) -> Sequence[Any]:
+def _survey_and_pack(survey: _ColumnSurvey, column: WireColumn) -> Sequence[Any]:
     """Show a column to its survey, and return it as (type, Arrow's stream) or (None, forms)."""
     kind, array = typed_array(column) or ("", None)
     if array is None or array.null_count == len(array) or not is_finite(array):
@@ -122,23 +126,24 @@ def _surveyed(survey: _ColumnSurvey, column: WireColumn) -> Sequence[Any]:
 
 
 def _piece_cells(survey: _ColumnSurvey, piece: Sequence[Any]) -> Iterable[str]:
-    """The cells for a result of ``_surveyed``, once the survey is complete."""
+    """The cells for a result of ``_survey_and_pack``, once the survey is complete."""
     kind, data = piece
     if kind is None:
-        return map(_json_cell if survey.type == JSON else _cell, data)
+        return map(_json_cell if survey.type == JSON else _plain_cell, data)
     array = arrow.ipc.open_stream(data).read_next_batch()[0]
     cells: list[str] = to_numpy(_array_cells(survey, kind, array)).tolist()
     return cells
 
 
 def _array_cells(survey: _ColumnSurvey, kind: str, array: Array) -> Array:
+    """The CSV cells for an Arrow array whose values have the type ``kind``."""
     if survey.type == JSON:
         texts = json_texts(array)
         if kind not in (JSON, *_PLAIN_TYPES.values()):
             texts = joined(f'{{"{TYPE_KEY}": "{kind}", "{VALUE_KEY}": ', texts, "}")
         return _quoted_texts(texts, _quoted)
     if arrow.types.is_string(array.type):
-        return _quoted_texts(scalar_texts(array), _cell)
+        return _quoted_texts(scalar_texts(array), _plain_cell)
     return scalar_texts(array).fill_null("")
 
 
@@ -158,14 +163,18 @@ class _ColumnSurvey:
         self.name = name
         self._types: set[str] = set()
         self._has_words = False  # whether some text can be nothing but text
+        # Whether an import might misread the name or a value. A name that looks like a number or a
+        # date would not be recognized as a header.
         self._is_misleading = guarded(name.strip()) != name or bool(forms_of_text(name))
 
     @property
     def type(self) -> str:
+        """The type of all values seen so far; JSON if they have several types."""
         return JSON if len(self._types) > 1 else min(self._types, default="string")
 
     @property
     def is_guessed_right(self) -> bool:
+        """Whether an import would read the column back unchanged without being told its type."""
         if self._is_misleading or self.type == JSON:
             return False
         if self._types == {"string"}:
@@ -173,6 +182,7 @@ class _ColumnSurvey:
         return not is_named_as_text(self.name, self.type)
 
     def see(self, forms: Sequence[Any]) -> None:
+        """Record the next batch of the column's values, given as results of ``typed_form``."""
         filled = [form for form in forms if form is not None]
         kinds = {_PLAIN_TYPES.get(kind) for kind in set(map(type, filled))}
         types = set(map(form_type, filled)) if None in kinds else set(filter(None, kinds))
@@ -192,10 +202,12 @@ class _ColumnSurvey:
     def _misleads(self, forms: Sequence[Any], kind: str) -> bool:
         """Whether an import without the column of types might misread one of these values."""
         if kind == "string":
-            self._has_words = self._has_words or any(map(_is_words, forms))
+            self._has_words = self._has_words or any(map(_can_only_be_text, forms))
+            # An import might drop an empty text, a repetition of the header, or a footer's "Total".
             is_changed = "" in forms or list(map(guarded, forms)) != forms
             return is_changed or self.name in forms or any(map(TOTAL.fullmatch, forms))
         if kind == "long":
+            # Not every integer with 19 digits is recognized as one.
             return bool(max(map(abs, forms)) >= 10**18)
         texts = (form[VALUE_KEY] for form in forms if type(form) is dict and kind != JSON)
         return _is_unusual(texts, kind)
@@ -207,7 +219,7 @@ def _is_unusual(texts: Iterable[str], kind: str) -> bool:
     return any(pattern is None or not pattern.fullmatch(text) for text in texts)
 
 
-def _is_words(text: str) -> bool:
+def _can_only_be_text(text: str) -> bool:
     return text.strip() not in NULL_MARKS and not forms_of_text(text.strip())
 
 
@@ -247,7 +259,8 @@ def form_type(form: Any) -> str:
     return _PLAIN_TYPES.get(type(form), JSON)
 
 
-def _cell(form: Any) -> str:
+def _plain_cell(form: Any) -> str:
+    """The CSV cell for a form, in a column whose values all have one type."""
     if type(form) is str:
         return _quoted(guarded(form))
     if type(form) is dict:

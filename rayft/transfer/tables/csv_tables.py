@@ -1,6 +1,16 @@
 """CSV files as a table.
 
+``CsvTable`` implements ``Table`` (``table.py``), through which an import reads any file. Its
+constructor guesses two things for each file, and ``blocks`` then yields the rows below the header:
+
+* the *layout*: the delimiter, and which lines are the header (``csv_layouts.py``);
+* the *dialect*: how cells are quoted and escaped (``csv_dialects.py``).
+
 A group of files has the header of its first file. A later file may repeat it, in any order.
+
+A *graph header* has columns of ``neo4j-admin`` or Neptune, such as ``:ID``. The *types column* is
+the last column of a CSV file that Rayft has exported (``csv_types.py``). A *partition* is a folder
+such as ``year=2024``, which adds a column to the rows of its files.
 """
 
 import re
@@ -79,10 +89,11 @@ class CsvTable(Table):
             )
             text = f"{paths[0]} seems to have blanks between its cells. Is that so?"
             raise UnclearText(paths[0], Question(text, choices))
-        later = (self._own_layout(file, delimiter, dialect) for file in self.files[1:])
+        later = (self._layout_of_later_file(file, delimiter, dialect) for file in self.files[1:])
         self._layouts = dict(zip(self.files, [layout, *later], strict=True))
+        # An exported file and a graph header are always in the plain dialect "csv".
         types = next(filter(is_types_header, layout.header), None)
-        self._types_place = None if types is None else layout.header.index(types)
+        self._types_position = None if types is None else layout.header.index(types)
         dialect = dialect or ("csv" if layout.has_graph_header or types else "")
         is_quoted = sample[layout.found.lines[0] - 1].lstrip().startswith('"')
         # A program that quotes all text, even the header, writes a missing value as "", too. So
@@ -91,9 +102,10 @@ class CsvTable(Table):
         self._protected = NULL_WORDS | {""} if has_empty_text else NULL_WORDS
         self._dialects = [
             DIALECTS.get(dialect)
-            or find_dialect(file, own.delimiter, len(layout.header), is_quoted)
-            for file, own in self._layouts.items()
+            or find_dialect(file, file_layout.delimiter, len(layout.header), is_quoted)
+            for file, file_layout in self._layouts.items()
         ]
+        # Estimate the number of rows, and build the header without the types column.
         lines = max(sum(file.lines - 1 for file in self.files) - self._layout.header_line, 0)
         header = [cell for cell in layout.header if not is_types_header(cell)]
         header = [cell and unguarded(cell) for cell in header] if types else header
@@ -102,48 +114,52 @@ class CsvTable(Table):
         header += self.partitions
         super().__init__(table_name(paths[0]), str(paths[0]), header, lines, paths)
         if types:
-            self._declare(parse_types_header(types, self.origin))
-        for own in self._layouts.values():
-            own.found.describe(self)
-        self.truncated = [file.path for file in self.files if self._is_short(file.unended_line)]
+            self._use_exported_types(parse_types_header(types, self.origin))
+        for file_layout in self._layouts.values():
+            file_layout.found.describe(self)
+        self.truncated = [file.path for file in self.files if self._is_cut_off(file.unended_line)]
         if not dialect:
-            notes = dict.fromkeys(found.note for found in self._dialects if found.note)
+            notes = dict.fromkeys(one.note for one in self._dialects if one.note)
             self.notes += [note + hint(f"; {option('dialect')} says otherwise") for note in notes]
-        if all(found.name == "text" for found in self._dialects):
+        if all(one.name == "text" for one in self._dialects):
             self.null_marks = frozenset() if dialect else ZERO_DATES | {NULL_CELL}
         # Spreadsheets write semicolons where the comma is the decimal separator.
         self.decimal_is_unknown = self._layout.delimiter == ";"
         self.delimiter = layout.delimiter
         # Leave the dialect undecided if it is "csv" only for lack of backslashes. A later file that
         # uses the saved mapping may reveal another dialect.
-        names = {found.name for found in self._dialects}
+        names = {file_dialect.name for file_dialect in self._dialects}
         is_decided = names != {"csv"} or any(file.has_backslashes for file in self.files)
         self.dialect = names.pop() if is_decided and len(names) == 1 else ""
 
-    def _own_layout(self, file: TextFile, delimiter: str, dialect: str) -> CsvLayout:
+    def _layout_of_later_file(self, file: TextFile, delimiter: str, dialect: str) -> CsvLayout:
         """Return the layout of a later file, or that of the first file if it has no header."""
-        own, _ = _layout_of(file, delimiter, dialect, self._named_lines)
-        names = _folded(self._layout.header)
-        found = _folded(own.header)
-        if sorted(found) == sorted(names) and (found == names or len({*names}) == len(names)):
-            return own
+        layout, _ = _layout_of(file, delimiter, dialect, self._named_lines)
+        first_names = _normalized_names(self._layout.header)
+        file_names = _normalized_names(layout.header)
+        if sorted(file_names) == sorted(first_names) and (
+            file_names == first_names or len({*first_names}) == len(first_names)
+        ):
+            return layout
         # The names differ. Decide whether the file's first row is data, or another header.
-        shared = len({*found} & {name.partition(":")[0] for name in names} - {""})
-        is_header = own.has_numbers and not any(map(str.isdigit, found))
-        is_data = 2 * shared <= len(names) and not is_header
+        shared_count = len({*file_names} & {name.partition(":")[0] for name in first_names} - {""})
+        is_header = layout.has_numbers and not any(map(str.isdigit, file_names))
+        is_data = 2 * shared_count <= len(first_names) and not is_header
         if self._layout.has_graph_header:  # neo4j-admin takes each later line for data
-            is_data |= not shared
+            is_data |= not shared_count
         elif self.files[0].lines > self._layout.header_line + 1:  # words may be another header
-            is_data &= not shared and any(re.search(r"^-?\d|\d\d", cell) for cell in found)
+            is_data &= not shared_count and any(
+                re.search(r"^-?\d|\d\d", cell) for cell in file_names
+            )
         if not is_data:
             raise FileProblem(
                 f"{file.path} seems to have other columns than {self.files[0].path}: "
-                f"{', '.join(filter(None, own.header))}. Give it a {option('nodes')} or "
+                f"{', '.join(filter(None, layout.header))}. Give it a {option('nodes')} or "
                 f"{option('relationships')} of its own, or a header with the same names"
             )
         return replace(self._layout, found=Header(self._layout.header))
 
-    def _declare(self, types: dict[str, str]) -> None:
+    def _use_exported_types(self, types: dict[str, str]) -> None:
         """Use the column types that an exported file declares, instead of guessing them."""
         self.is_typed_in = False
         # Blanks belong to a name only if the export has written them.
@@ -159,11 +175,12 @@ class CsvTable(Table):
             if name not in self.exported_types
         ]
 
-    def _is_short(self, line: str) -> bool:
+    def _is_cut_off(self, line: str) -> bool:
         """Whether a line is a record with fewer cells than the header."""
         parts = line.split('"')
         if not line.strip() or _LAST_LINE.fullmatch(line) or len(parts) % 2 == 0:
             return False  # with an odd quote, the record has begun on an earlier line
+        # The even parts are the text outside quotes.
         return "".join(parts[::2]).count(self._layout.delimiter) + 1 < len(self._layout.header)
 
     def blocks(self) -> Iterator[TableBlock]:
@@ -172,27 +189,36 @@ class CsvTable(Table):
 
     def _blocks(self, file: TextFile, dialect: CsvDialect) -> Iterator[TableBlock]:
         """Yield the records of one file below its header, in blocks."""
-        own = self._layouts[file]
-        names = _folded(self._layout.header)
-        found = _folded(own.header)
+        layout = self._layouts[file]
+        first_names = _normalized_names(self._layout.header)
+        file_names = _normalized_names(layout.header)
         # For each column of the first file, its position in this file.
-        order = range(len(names)) if found == names else list(map(found.index, names))
-        trims = is_gremlin_header(own.header)  # Neptune's format ignores spaces outside quotes
+        order = (
+            range(len(first_names))
+            if file_names == first_names
+            else list(map(file_names.index, first_names))
+        )
+        trims = is_gremlin_header(layout.header)  # Neptune's format ignores spaces outside quotes
         partition = partition_of(file.path)
         for block in dialect.blocks(
-            file, own.delimiter, len(names), self._ignores_extra_columns, trims, self._protected
+            file,
+            layout.delimiter,
+            len(first_names),
+            self._ignores_extra_columns,
+            trims,
+            self._protected,
         ):
             block.file = str(file.path)
-            block = self._below_header(block, own)
+            block = self._below_header(block, layout)
             block.columns = [block.columns[place] for place in order]
-            if self._types_place is not None:
-                others = (c for n, c in enumerate(block.columns) if n != self._types_place)
+            if self._types_position is not None:
+                others = (c for n, c in enumerate(block.columns) if n != self._types_position)
                 block.columns = list(map(_unguarded_cells, others))
             elif not self._layout.has_graph_header:
-                block = _without_frame(block, own.header_line, file.lines)
+                block = _without_shell_decoration(block, layout.header_line, file.lines)
             constant = ([partition.get(name)] * len(block.lines) for name in self.partitions)
             block.columns = [*block.columns, *map(TextCells.picked, constant)]
-            block.broken = [(line, why) for line, why in block.broken if line > own.header_line]
+            block.broken = [(line, why) for line, why in block.broken if line > layout.header_line]
             if len(block.lines) or block.broken:
                 yield block
 
@@ -207,8 +233,10 @@ class CsvTable(Table):
         kept = block.lines > layout.header_line
         if not self.has_named_header:
             for row in _header_rows(block, layout):
+                # A byte order mark proves that another file began in this line.
                 is_file_start = (block.columns[0][row] or "").startswith("\ufeff")
                 if kept[row] and self.may_have_header_as_row and not is_file_start:
+                    # The row might be data, so the user is asked before it is left out.
                     name = f"{self.name}:headers"
                     text = (
                         f"line {block.lines[row]} equals the header, as in files that were joined"
@@ -231,7 +259,7 @@ def _layout_of(
     return replace(layout, found=replace(layout.found, names=names)), sample
 
 
-def _folded(header: Sequence[str | None]) -> list[str]:
+def _normalized_names(header: Sequence[str | None]) -> list[str]:
     """Normalize the names of a header for comparison: no blanks around them, and lower case."""
     return [(cell or "").strip("\ufeff \t").casefold() for cell in header]
 
@@ -239,15 +267,19 @@ def _folded(header: Sequence[str | None]) -> list[str]:
 def _header_rows(block: TableBlock, layout: CsvLayout) -> Iterator[int]:
     """Yield the rows that repeat the header. Raises ``FileProblem`` if one reorders its names."""
     names = [cell and cell.strip() for cell in layout.header]
-    firsts = frozenset(mark + name for name in names if name for mark in ("", "\ufeff"))
-    suspects = (TextCells.of(block.columns[0]) or TextCells.picked(block.columns[0])).among(firsts)
+    possible_first_cells = frozenset(
+        mark + name for name in names if name for mark in ("", "\ufeff")
+    )
+    suspects = (TextCells.of(block.columns[0]) or TextCells.picked(block.columns[0])).among(
+        possible_first_cells
+    )
     if len(names) > 1:
         for row in suspects.nonzero()[0].tolist():
-            found = [(cells[row] or "").strip("\ufeff \t") or None for cells in block.columns]
-            if found != names and {*found} == {*names}:
+            row_cells = [(cells[row] or "").strip("\ufeff \t") or None for cells in block.columns]
+            if row_cells != names and {*row_cells} == {*names}:
                 origin = Origin(block.file, block.lines.item(row))
                 raise FileProblem(f"{origin}: this header has another order. Split the file here")
-            if found == names:
+            if row_cells == names:
                 yield row
 
 
@@ -259,11 +291,12 @@ def _unguarded_cells(cells: Sequence[Any]) -> Sequence[Any]:
     return TextCells.picked([Quoted(unguarded(c)) if c and c[0] == "'" else c for c in cells])
 
 
-def _without_frame(block: TableBlock, header_line: int, line_count: int) -> TableBlock:
+def _without_shell_decoration(block: TableBlock, header_line: int, line_count: int) -> TableBlock:
     """Drop the line of dashes below the header, and the row count, that SQL shells print."""
     count = len(block.lines)
     kept = np.ones(count, np.bool_)
     if count:
+        # Only a block's first and last row can be such lines, and only near the file's ends.
         for row in {0, count - 1}:
             if header_line + 1 < block.lines[row] < line_count - 3:
                 continue

@@ -3,6 +3,11 @@
 There is one file per label set, and one per relationship type. The graph is read in a single pass,
 so a file's columns are known only at the end, and its header is written to a separate file. A
 column has one type, so entities whose property types conflict go to different files.
+
+The export calls ``CsvWriter.node`` and ``relationship`` for single entities, or ``blocks`` for many
+in Arrow arrays, and ``finish`` at the end. The *key* of a file is ``("nodes", *labels)`` or
+``("relationships", type)``. The rows of ``nodes-Person-1.csv`` might be ``7,"Person","Ann"``, with
+the header ``:ID,:LABEL,name:string`` in ``nodes-Person-1.header.csv``.
 """
 
 import re
@@ -51,30 +56,33 @@ def is_export_file(path: Path) -> bool:
 class _ExportedCsvFile:
     """One CSV file of an export, with the columns seen so far."""
 
-    def __init__(self, path: Path, beginning: Sequence[str]) -> None:
+    def __init__(self, path: Path, id_columns: Sequence[str]) -> None:
         self.path = path
-        self.beginning = list(beginning)
+        self.id_columns = list(id_columns)
         self.types: dict[str, str] = {}  # the properties' types, in column order
         self.places: dict[str, int] = {}  # each property's position among those columns
-        self.escaped = False
+        self.escaped = False  # whether a cell or a name has an escape that an import must undo
         self.names_cell = ""  # the labels or the type, which all rows have
 
     def takes(self, types: Mapping[str, str]) -> bool:
         """Whether this file can take properties of these types without a conflict."""
         if types.items() <= self.types.items():
             return True
-        return all(_fit(self.types.get(name, kind), kind) for name, kind in types.items())
+        return all(
+            _can_share_column(self.types.get(name, kind), kind) for name, kind in types.items()
+        )
 
     def header(self, raw: bool) -> str:
+        """The header line. Sets ``escaped`` if a name needs the guard against formulas."""
         names = [f"{name}:{'string[]' if t == '[]' else t}" for name, t in self.types.items()]
         if not raw:
             self.escaped |= names != [guarded(name.strip()) for name in names]
             names = [guarded(name) for name in names]
-        cells = [*self.beginning, *names, *([ESCAPED] if self.escaped else [])]
+        cells = [*self.id_columns, *names, *([ESCAPED] if self.escaped else [])]
         return ",".join(quoted(cell) if set(cell) & set('",\n\r') else cell for cell in cells)
 
 
-def _fit(one: str, other: str) -> bool:
+def _can_share_column(one: str, other: str) -> bool:
     """Whether two types can share a column. The empty list, ``[]``, fits any list type."""
     if "[]" in (one, other):
         return all(kind.endswith("[]") and kind != "byte[]" for kind in (one, other))
@@ -89,6 +97,7 @@ class CsvWriter:
         self._raw = raw
         self._tables: dict[tuple[str, ...], list[_ExportedCsvFile]] = {}
         self._table_count = 0
+        # the open files, the least recently used first
         self._open: OrderedDict[Path, IO[str]] = OrderedDict()
         folder.mkdir(parents=True, exist_ok=True)
 
@@ -162,6 +171,7 @@ class CsvWriter:
             path = new_path(self._folder, key, self._table_count, "csv")
             tables.append(table := _ExportedCsvFile(path, ID_COLUMNS[key[0]]))
         for name, kind in types.items():
+            # A new column gets its type. So does one that has had only empty lists.
             if table.types.get(name, "[]") == "[]":
                 table.types[name] = kind
                 table.places.setdefault(name, len(table.places))
@@ -176,6 +186,7 @@ class CsvWriter:
         """Write one row. ``key`` is ("nodes", *labels) or ("relationships", type)."""
         table = self._table_for(key, {name: type_of(value) for name, value in properties.items()})
         texts = [ids, ",", table.names_cell]
+        # Write the cells in column order, with a bare comma for each column that the row lacks.
         last = -1
         for place, value in sorted([(table.places[name], v) for name, v in properties.items()]):
             texts += "," * (place - last), "" if value is None else self._cell(value, table)

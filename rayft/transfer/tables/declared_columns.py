@@ -1,6 +1,11 @@
 """Converts the cells of a column to the type that a graph type declares.
 
 The import's user has not asked for this conversion, so a cell is refused instead of being rounded.
+
+A *graph type* is the database's declared schema. If it says that ``price`` is a FLOAT,
+``with_declared_type`` makes the column convert the cell 5 to 5.0, but refuse 9007199254740993,
+which no float equals. The result is an ``ImportColumn`` (``csv_columns.py``), whose ``cleaned``,
+``vector`` and ``value`` are extended here.
 """
 
 import re
@@ -30,9 +35,11 @@ def with_declared_type(column: ImportColumn, wanted: str) -> ImportColumn:
     """Return a column that converts its cells to ``wanted``, such as ``long`` or ``date[]``."""
     if column.type == GEOMETRY:  # as a string, it would be the source's hexadecimal text
         return column
-    given = {field.name: getattr(column, field.name) for field in fields(ImportColumn)}
+    attributes = {field.name: getattr(column, field.name) for field in fields(ImportColumn)}
     member_type = wanted.removesuffix("[]") if wanted.endswith("[]") else ""
-    declared = _DeclaredColumn(**given, member_type=member_type, has_integers=column.type == "long")
+    declared = _DeclaredColumn(
+        **attributes, member_type=member_type, has_integers=column.type == "long"
+    )
     # Keep the column's type if it is already right, or if the file format has real lists. In such a
     # format, a text cell must not be split into list members.
     if wanted == column.type or (member_type and column.type in (NATIVE, JSON)):
@@ -51,6 +58,7 @@ class _DeclaredColumn(ImportColumn):
 
     @cached_property
     def _member(self) -> ImportColumn:
+        """The column that converts one member of a declared list."""
         return _DeclaredColumn(self.name, type=self.member_type, reading=self.reading)
 
     def cleaned(self, cells: Sequence[Any]) -> Sequence[Any]:
@@ -65,6 +73,8 @@ class _DeclaredColumn(ImportColumn):
         ]
 
     def vector(self, cells: Sequence[Any], nested: bool = False) -> tuple[Vector, dict[int, str]]:
+        # Typed cells would be taken as they are. If their members have another type, convert them
+        # one by one instead.
         if isinstance(cells, TypedCells) and self.member_type:
             is_embedding = isinstance(cells.vector, FloatLists) and self.member_type == "double"
             wanted = ImportColumn(self.name, type=f"{self.member_type}[]")
@@ -76,6 +86,8 @@ class _DeclaredColumn(ImportColumn):
         found = super()._parsed_at_once(cells)
         if found is None or found.kind is not Kind.FLOAT:
             return found
+        # A large float may come from an integer that was rounded, so ``value`` must check each
+        # cell.
         return None if (abs(found.data) >= _ROUNDED_MIN).any() else found
 
     def value(self, cell: Any, nested: bool = False) -> Any:
@@ -89,6 +101,7 @@ class _DeclaredColumn(ImportColumn):
         return super().value(cell, nested)
 
     def _list(self, cell: Any, nested: bool) -> Any:
+        """Convert a cell to a list whose members have the declared type."""
         if self.type == "double[]" and isinstance(cell, str):
             for text in split_list(cell, self.reading.array_delimiter, self.escaped):
                 _refuse_rounding(text)

@@ -1,6 +1,15 @@
 """Recognizes the last row of a file as a footer: totals, or a remark below a column of numbers.
 
 A word such as "Total" may also be a name. So a number beside it must be the sum of its column.
+
+An import reads its rows through ``without_footers``. In this file, the last line is dropped::
+
+    name,amount
+    Ann,3
+    Bo,4
+    Total,7
+
+An *omission* is something in a file that the import would leave out, and therefore asks about.
 """
 
 import re
@@ -54,15 +63,19 @@ def _footer_sums(table: Table, block: TableBlock) -> set[int] | None:
     if not words or words != cells[:1] or len(block.columns) == 1:
         return None
     is_total = len(cells) > 1 and TOTAL.fullmatch(cells[0])
-    if is_total and (sums := _sums(table, block)):
+    if is_total and (sums := _columns_with_sums(table, block)):
         return sums
     # Without sums, a footer is "Total" or a lone remark below a first column of integers.
     *above, last = map(str, block.columns[0])
-    is_odd = above and last.strip() == cells[0] and all(map(str.isdigit, above))
-    return set() if is_odd and (is_total or (len(cells) == 1 and " " in cells[0])) else None
+    breaks_integer_column = above and last.strip() == cells[0] and all(map(str.isdigit, above))
+    return (
+        set()
+        if breaks_integer_column and (is_total or (len(cells) == 1 and " " in cells[0]))
+        else None
+    )
 
 
-def _sums(table: Table, last: TableBlock) -> set[int]:
+def _columns_with_sums(table: Table, last: TableBlock) -> set[int]:
     """The columns whose cell in the last row of a file is the sum of the numbers above it."""
     # The last row's numbers, keyed by the column's position and the assumed decimal separator.
     totals = {
@@ -79,21 +92,25 @@ def _sums(table: Table, last: TableBlock) -> set[int]:
                 numbers = [_number(cell, reading) for cell in block.columns[place]]
                 sums[place, reading] += sum(filter(None, numbers))
                 counts[place, reading] += len(numbers) - numbers.count(None)
-    found = set()
+    sum_columns = set()
     for key, total in totals.items():  # the sums and counts include the last row itself
         # A spreadsheet sums exact values, and may save fractions rounded.
         digits = -int(Decimal(repr(total)).as_tuple().exponent)
-        error = 0 if total.is_integer() else min(counts[key] * 0.5 / 10**digits, abs(total) / 1e3)
-        if counts[key] > 1 and abs(sums[key] - 2 * total) <= error + abs(total) * _FLOAT_ERROR:
-            found.add(key[0])
+        tolerance = (
+            0 if total.is_integer() else min(counts[key] * 0.5 / 10**digits, abs(total) / 1e3)
+        )
+        if counts[key] > 1 and abs(sums[key] - 2 * total) <= tolerance + abs(total) * _FLOAT_ERROR:
+            sum_columns.add(key[0])
     # A zero, or the copy of a single number, may be chance. Neither shows that the row has totals.
-    is_shown = any(
-        place in found and counts[place, r] > 2 and n for (place, r), n in totals.items()
+    is_convincing = any(
+        place in sum_columns and counts[place, reading] > 2 and total != 0
+        for (place, reading), total in totals.items()
     )
-    return found if is_shown else set()
+    return sum_columns if is_convincing else set()
 
 
 def _number(cell: Any, reading: TextConventions) -> float | None:
+    """The finite number in a cell, without a currency or percent sign; None if it has none."""
     if type(cell) in (int, float):
         return float(cell) if isfinite(cell) else None
     if isinstance(cell, str):

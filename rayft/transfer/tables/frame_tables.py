@@ -1,4 +1,8 @@
-"""Frames of pandas, polars and Arrow as tables. Their rows are numbered from 0."""
+"""Frames of pandas, polars and Arrow as tables. Their rows are numbered from 0.
+
+``FrameTable`` lets a data frame be imported by the same code as a file (``table.py``). A ``Frame``
+is the common wrapper of those libraries (``frames/frame.py``).
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial

@@ -36,6 +36,7 @@ def parse_gremlin_header(
 
 
 def _property(text: str) -> str:
+    """Rewrite a property's header for ``neo4j-admin``: ``born:Date`` becomes ``born:datetime``."""
     typed = _TYPED.fullmatch(text)
     name, kind, brackets = typed.groups("") if typed else (text, "string", "")
     return name and name.replace("\\:", ":") + f":{_TYPES.get(kind.lower(), kind)}{brackets}"

@@ -1,7 +1,16 @@
 """Finds the header among the first rows of a CSV file or a sheet. An empty cell is ``None``.
 
-A header may have several rows: titles of groups of columns above the names, and units below them.
-A column's name then has the cells of all these rows, such as ``Cheese Hard kg``.
+``find_header`` guesses it, and ``named_header`` takes the lines that the user has named. A header
+may have several rows, and may stand below a title::
+
+    Sales in 2024                   a title, which is left out
+            Cheese                  the title of a group of columns
+    Shop    Hard      Soft          the names
+            kg        kg            units
+    North   12        7             data
+
+A column's name then has the cells of all rows of the header, such as ``Cheese Hard kg``. If a row
+above the header might be data, it is recorded (``Header.above``), and the import asks the user.
 
 Here a *place* is an index into the sampled rows or into a row's cells, and a *line* is a row's
 number in the file. They differ because empty rows are not sampled.
@@ -56,21 +65,21 @@ def named_header(rows: Rows, lines: Sequence[int], named: range, origin: str) ->
         raise FileProblem(
             f"{origin}: the lines that are named as its header have no cells. Name other lines"
         )
-    return Header(_joined(found), named)
+    return Header(_joined_names(found), named)
 
 
 def declared_header(rows: Rows, lines: Sequence[int], place: int) -> Header:
     """Return ``rows[place]`` as the header, for a format whose header can be recognized."""
     own = range(lines[place], lines[place] + 1)
-    return Header(rows[place], own, _above_header(rows, lines, place))
+    return Header(rows[place], own, _data_like_row_above(rows, lines, place))
 
 
 def find_header(rows: Rows, lines: Sequence[int]) -> Header:
     """Guess a table's header from its first non-empty rows and their line numbers."""
     # Ignore the columns that are empty in all rows. ``place`` is the row with the names.
-    used = sorted({n for row in rows for n, cell in enumerate(row) if cell is not None})
-    place = _header_place([[row[n] for n in used if n < len(row)] for row in rows])
-    cells = [[row[n] if n < len(row) else None for n in used] for row in rows]
+    used_columns = sorted({n for row in rows for n, cell in enumerate(row) if cell is not None})
+    place = _place_of_names([[row[n] for n in used_columns if n < len(row)] for row in rows])
+    cells = [[row[n] if n < len(row) else None for n in used_columns] for row in rows]
     if _is_data_below_header(cells, place):
         place -= 1
     # The header is the rows ``first`` to ``last``. Rows above the names join it only if it has
@@ -81,15 +90,17 @@ def find_header(rows: Rows, lines: Sequence[int]) -> Header:
     pairs = zip(cells[place - 1], cells[place], strict=True) if place else ()
     fills_gap = any(upper is not None and name is None for upper, name in pairs)
     if last > place or fills_gap or len(set(names)) < len(names):
-        while place - first < _JOINED_MAX and _has_groups(cells, lines, first - 1):
+        while place - first < _JOINED_MAX and _may_title_groups(cells, lines, first - 1):
             first -= 1
-    header = _joined(rows[first : last + 1])
-    rest = [*rows[:first], header, *rows[last + 1 :]]
-    above = _above_header(rest, [*lines[: first + 1], *lines[last + 1 :]], first)
-    has_groups = _has_groups(cells, lines, first - 1)
-    other = range(lines[first] - 1, lines[last] + 1) if has_groups else range(0)
+    header = _joined_names(rows[first : last + 1])
+    # Look at the rows above, as if the header were one row. If the row just above may have titles
+    # of groups, offer the user a header that includes it.
+    joined_rows = [*rows[:first], header, *rows[last + 1 :]]
+    above = _data_like_row_above(joined_rows, [*lines[: first + 1], *lines[last + 1 :]], first)
+    has_groups = _may_title_groups(cells, lines, first - 1)
+    with_row_above = range(lines[first] - 1, lines[last] + 1) if has_groups else range(0)
     header_lines = range(lines[first], lines[last] + 1)
-    return Header(header, header_lines, above, is_guessed=last > 0, other_lines=other)
+    return Header(header, header_lines, above, is_guessed=last > 0, other_lines=with_row_above)
 
 
 def _is_number(cell: Any) -> bool:
@@ -114,27 +125,33 @@ def _is_data_below_header(rows: Rows, place: int) -> bool:
 def _count_units(rows: Rows, place: int) -> int:
     """Count the rows of units, such as "kg", between the names in ``rows[place]`` and the data."""
     header, *below = rows[place:]
-    count = next((n for n, row in enumerate(below) if any(map(_is_number, row))), 0)
-    if not 0 < count <= _JOINED_MAX or any(row[0] is None for row in below[count:]):
+    # The rows before the first row with a number may be units.
+    unit_rows = next((n for n, row in enumerate(below) if any(map(_is_number, row))), 0)
+    if not 0 < unit_rows <= _JOINED_MAX or any(row[0] is None for row in below[unit_rows:]):
         return 0
-    for row in below[:count]:
-        own = [n for n, cell in enumerate(row) if cell not in (None, header[n])]
-        are_units = [_is_number(below[count][n]) and row[n] not in NULL_MARKS for n in own]
-        in_groups = (None in header[n : n + 2] for n in own)
+    for row in below[:unit_rows]:
+        # Each cell that is filled, and does not repeat its name, must stand above a number, or
+        # belong to a group of columns (its own name or the next one is empty). The first column has
+        # no unit.
+        unit_columns = [n for n, cell in enumerate(row) if cell not in (None, header[n])]
+        are_units = [
+            _is_number(below[unit_rows][n]) and row[n] not in NULL_MARKS for n in unit_columns
+        ]
+        in_groups = (None in header[n : n + 2] for n in unit_columns)
         fits = all(map(any, zip(are_units, in_groups, strict=True)))
-        if 0 in own or not (fits and any(are_units)):
+        if 0 in unit_columns or not (fits and any(are_units)):
             return 0
-    return count
+    return unit_rows
 
 
-def _has_groups(rows: Rows, lines: Sequence[int], place: int) -> bool:
+def _may_title_groups(rows: Rows, lines: Sequence[int], place: int) -> bool:
     """Whether ``rows[place]`` may hold the titles of groups of columns for the row below it."""
     if place < 0 or lines[place] + 1 != lines[place + 1] or str(rows[place][0]).startswith("#"):
         return False
     return any(cell is not None for cell in rows[place][1:])
 
 
-def _joined(rows: Rows) -> Sequence[Any]:
+def _joined_names(rows: Rows) -> Sequence[Any]:
     """Join the rows of a header into one name for each column.
 
     The title of a group applies to all named columns up to the next title.
@@ -144,30 +161,37 @@ def _joined(rows: Rows) -> Sequence[Any]:
     names: list[str | None] = []
     titles: list[Any] = [None] * len(rows)
     for place in range(max(map(len, rows))):
-        own = [row[place] if place < len(row) else None for row in rows]
-        filled = [depth for depth, cell in enumerate(own) if cell is not None]
-        parts = [*titles[: filled[0]], *own[filled[0] :]] if filled else own
-        words = dict.fromkeys(" ".join(str(cell).split()) for cell in parts if cell is not None)
+        column_cells = [row[place] if place < len(row) else None for row in rows]
+        filled = [depth for depth, cell in enumerate(column_cells) if cell is not None]
+        # Above its first filled cell, a column inherits the titles from the column to its left.
+        name_parts = [*titles[: filled[0]], *column_cells[filled[0] :]] if filled else column_cells
+        words = dict.fromkeys(
+            " ".join(str(cell).split()) for cell in name_parts if cell is not None
+        )
         names.append(" ".join(words) or None)
         # Only a cell with another one below it is the title of a group.
-        lowest = parts[filled[-1]] if filled else None
-        titles = [None if cell == lowest else cell for cell in parts]
+        lowest = name_parts[filled[-1]] if filled else None
+        titles = [None if cell == lowest else cell for cell in name_parts]
     return names
 
 
-def _header_place(rows: Rows) -> int:
+def _place_of_names(rows: Rows) -> int:
     """Return the index of the header: the first row that is about as wide as those below it."""
     rows = rows[:SAMPLE_ROWS]
     filled = [[n for n, cell in enumerate(row) if cell is not None] for row in rows]
-    first = next((n for n, places in enumerate(filled) if len(places) > 1), 0)
+    first_with_several = next((n for n, places in enumerate(filled) if len(places) > 1), 0)
     # A remark beside a single column, or pandas' index without a name, makes no titles.
     has_index = len(rows[0]) == 2 and filled[0] == [1]
-    if has_index or first > max(len(rows) - first, _TITLES):
+    if has_index or first_with_several > max(len(rows) - first_with_several, _TITLES):
         return 0
-    span = max(multimode(places[-1] - places[0] + 1 for places in filled[first:]))
-    if span == 1 and len(rows[0]) == len(rows[first]):
+    # ``span`` is the most common width of a row, from its first filled cell to its last.
+    span = max(multimode(places[-1] - places[0] + 1 for places in filled[first_with_several:]))
+    if span == 1 and len(rows[0]) == len(rows[first_with_several]):
         return 0
-    return next((n for n in range(first, len(rows)) if len(filled[n]) >= span - 1), first)
+    return next(
+        (n for n in range(first_with_several, len(rows)) if len(filled[n]) >= span - 1),
+        first_with_several,
+    )
 
 
 def has_numbers(rows: Rows) -> bool:
@@ -178,18 +202,20 @@ def has_numbers(rows: Rows) -> bool:
     return any(cells and all(map(_NUMBER.fullmatch, cells)) for cells in named)
 
 
-def _above_header(rows: Rows, lines: Sequence[int], place: int) -> str:
+def _data_like_row_above(rows: Rows, lines: Sequence[int], place: int) -> str:
     """Return the text of the first row above the header that may be data, or "" if none is.
 
     The header is ``rows[place]``. Comments, sentences and titles of groups are not data.
     """
     has_digits = [bool(re.search(r"\d", "".join(map(str, row)))) for row in rows[: place + 2]]
-    # Several rows may be the start of a column, beside which only later rows have remarks.
-    is_marked = lines[place] - lines[place - 1] > 1 or has_numbers(rows[place:])
+    # The rows above may be data of a single column, beside which only later rows have remarks. More
+    # of them are accepted as titles if the header stands out: by an empty line before it, by
+    # numbers below it, or by having no digits while it is wide or the rows above have some.
+    is_clear_header = lines[place] - lines[place - 1] > 1 or has_numbers(rows[place:])
     is_wide = sum(map(bool, rows[place])) > 3
-    is_marked |= not has_digits[place] and (is_wide or any(has_digits[:place]))
-    words = sum(" " not in "".join(map(str, row)) for row in rows[:place])
-    may_be_column = place > (_TITLES if is_marked and words < 3 else 1)
+    is_clear_header |= not has_digits[place] and (is_wide or any(has_digits[:place]))
+    one_word_rows = sum(" " not in "".join(map(str, row)) for row in rows[:place])
+    may_be_column = place > (_TITLES if is_clear_header and one_word_rows < 3 else 1)
     for number, row in enumerate(rows[:place]):
         cells = [str(cell) for cell in row if cell is not None]
         is_sentence = not may_be_column and all(cell[:1] == " " for cell in cells[1:])

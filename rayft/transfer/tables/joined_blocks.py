@@ -1,4 +1,9 @@
-"""Joins consecutive large blocks of short values, because each write has a fixed cost."""
+"""Joins consecutive large blocks of short values, because each write has a fixed cost.
+
+A *block* is a batch of a table's rows, by columns (``TableBlock``). An import sends each block to
+the database as one write. ``joined_blocks`` concatenates blocks until they are nearly as large as a
+write may be. It joins only blocks of the same file whose columns have the same representation.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final
@@ -12,17 +17,20 @@ from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.transfer.tables.csv_blocks import TableBlock
 
 _BYTES_MAX: Final = 7 * 2**19  # a little below the limit of a write
-_ROWS_MIN: Final = 4_096
+_ROWS_MIN: Final = 4_096  # no later block is joined to a block with fewer rows
 _ROW_BYTES: Final = 8  # the ends of a relationship
 
 
 def joined_blocks(blocks: Iterable[TableBlock]) -> Iterator[TableBlock]:
+    """Yield the same rows in the same order, in fewer blocks."""
     group: list[TableBlock] = []
     total_bytes = 0
     for block in blocks:
         size = sum(map(_written_bytes, block.columns)) + _ROW_BYTES * len(block.lines)
         total_bytes += size
-        if group and (total_bytes > _BYTES_MAX or _form(block) != _form(group[0])):
+        if group and (
+            total_bytes > _BYTES_MAX or _representation(block) != _representation(group[0])
+        ):
             yield _joined(group)
             group.clear()
             total_bytes = size
@@ -38,6 +46,7 @@ def joined_blocks(blocks: Iterable[TableBlock]) -> Iterator[TableBlock]:
 def _written_bytes(cells: Sequence[Any]) -> int:
     """Estimate a column's share of a write. One that cannot be joined counts as too large."""
     if isinstance(cells, TextCells):
+        # An offset for each text, and the bytes of all texts.
         return 4 * len(cells) + len(cells.buffers[1])
     vector = cells.vector if isinstance(cells, TypedCells) else None
     if isinstance(vector, ArrowTexts):
@@ -46,7 +55,8 @@ def _written_bytes(cells: Sequence[Any]) -> int:
     return 12 * len(cells) if is_short else _BYTES_MAX
 
 
-def _form(block: TableBlock) -> tuple[object, ...]:
+def _representation(block: TableBlock) -> tuple[object, ...]:
+    """What must be equal for blocks to be joined: their file, and each column's vector type."""
     kinds = (type(c) is TypedCells and (type(c.vector), c.vector.kind) for c in block.columns)
     return block.file, *kinds
 

@@ -2,6 +2,11 @@
 
 Arrow guesses no type here. It gets those that Python's decoder has found in earlier lines, and only
 while each key has had plain values of one type, or lists of such values.
+
+``json_tables.py`` calls ``JsonLines.batches``. Each batch is tried with Arrow, which is fast. If
+that fails, as when a new key appears, Python decodes the batch, and its types are added for the
+next batches. For the line ``{"id": 1, "tags": ["a"]}``, the types are ``{"id": (0, int), "tags":
+(1, str)}``.
 """
 
 import json
@@ -92,17 +97,17 @@ class JsonLines:
     def batches(self) -> Iterator[tuple[IntArray, Columns] | NumberedRows]:
         """Yield the rows, or their line numbers and columns."""
         types: Types | None = {}  # None: Arrow cannot read this file
-        for numbers, lines in self._pieces():
+        for numbers, lines in self._line_batches():
             if types == {}:
                 types = _with_types_of(map(decoded_line, lines[:_PROBED_ROWS]), {})
-            if types and (columns := _columns(lines, types)):
+            if types and (columns := _read_with_arrow(lines, types)):
                 yield numbers, columns
             else:
                 rows = list(map(decoded_line, lines))
                 types = None if types is None else _with_types_of(rows, types)
                 yield list(zip(numbers.tolist(), rows, strict=True))
 
-    def _pieces(self) -> Iterator[tuple[IntArray, list[str]]]:
+    def _line_batches(self) -> Iterator[tuple[IntArray, list[str]]]:
         """Yield up to ``BLOCK_ROWS`` lines at a time, with their numbers."""
         first = 1
         with self._file.open() as text:
@@ -118,24 +123,26 @@ def _with_types_of(rows: Iterable[Any], known: Types) -> Types | None:
     objects = [row for row in rows if type(row) is dict]
     kinds = map(type, chain.from_iterable(map(dict.values, objects)))
     types = dict(known)
+    # Visit each distinct pair of a key and the class of a value once.
     for key, kind in dict.fromkeys(zip(chain.from_iterable(objects), kinds, strict=True)):
-        depth, old = types.setdefault(key, (0, NoneType))
-        found = {kind}
+        depth, known_type = types.setdefault(key, (0, NoneType))
+        member_types = {kind}
         if kind is list:
             lists = (row[key] for row in objects if type(row.get(key)) is list)
-            found = set(map(type, chain.from_iterable(lists)))
+            member_types = set(map(type, chain.from_iterable(lists)))
         # Give up if a key has a list in one row, and a single value in another.
         if kind is not NoneType and depth != (kind is list) and types[key] != (0, NoneType):
             return None
-        found = (found | {old}) - {NoneType}
-        found = {float} if found == {int, float} else found or {NoneType}
-        if len(found) > 1 or not found <= _TYPES.keys():
+        # Nulls fit any type, and integers fit a column of floats.
+        member_types = (member_types | {known_type}) - {NoneType}
+        member_types = {float} if member_types == {int, float} else member_types or {NoneType}
+        if len(member_types) > 1 or not member_types <= _TYPES.keys():
             return None
-        types[key] = (depth or kind is list, found.pop())
+        types[key] = (depth or kind is list, member_types.pop())
     return types
 
 
-def _columns(lines: list[str], types: Types) -> Columns | None:
+def _read_with_arrow(lines: list[str], types: Types) -> Columns | None:
     """Read lines with Arrow; None unless each is one object with values of these types."""
     # If the smallest and the largest line begin with a brace, all lines do.
     if not min(lines)[0] == max(lines)[0] == "{":
@@ -150,7 +157,7 @@ def _columns(lines: list[str], types: Types) -> Columns | None:
         if len(table) != len(lines):
             return None
         arrays = zip(types, (column.combine_chunks() for column in table.columns), strict=True)
-        return {key: _cells(array, key, lines) for key, array in arrays}
+        return {key: _exact_cells(array, key, lines) for key, array in arrays}
     except ValueError, OverflowError:
         return None
 
@@ -162,7 +169,7 @@ def _schema(types: Types) -> Any:
     )
 
 
-def _cells(array: Any, key: str, lines: list[str]) -> Sequence[Any]:
+def _exact_cells(array: Any, key: str, lines: list[str]) -> Sequence[Any]:
     """Convert a column. Arrow also takes 5 and Inf for floats, so Python reads such lines again."""
     array.validate(full=True)
     cells = array_cells(array)
@@ -170,15 +177,20 @@ def _cells(array: Any, key: str, lines: list[str]) -> Sequence[Any]:
     members = array.flatten() if is_list else array
     if members.type != arrow.float64() or (floats := arrow_vector(members)) is None:
         return cells
-    is_doubtful = (np.trunc(floats.data) == floats.data) | np.isnan(floats.data)
-    rows = np.flatnonzero(is_doubtful & ~floats.null_mask())
+    may_not_be_float = (np.trunc(floats.data) == floats.data) | np.isnan(floats.data)
+    rows = np.flatnonzero(may_not_be_float & ~floats.null_mask())
     if is_list:
+        # Map the positions of the members to the rows of their lists.
         offsets = np.frombuffer(array.buffers()[1], np.int32, len(array) + 1)
         rows = distinct(offsets.searchsorted(rows, "right") - 1)
-    exact = {}
+    cells_with_integers = {}
     for row in rows.tolist():
-        if isinstance(found := decoded_line(lines[row]), ValueError):
-            raise found
-        if int in map(type, found[key] if is_list else [found[key]]):
-            exact[row] = found[key]
-    return list(map(exact.get, range(len(array)), cells)) if exact else cells
+        if isinstance(decoded := decoded_line(lines[row]), ValueError):
+            raise decoded
+        if int in map(type, decoded[key] if is_list else [decoded[key]]):
+            cells_with_integers[row] = decoded[key]
+    return (
+        list(map(cells_with_integers.get, range(len(array)), cells))
+        if cells_with_integers
+        else cells
+    )

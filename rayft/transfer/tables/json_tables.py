@@ -3,6 +3,12 @@
 A nested object becomes a map if the database can store maps. Otherwise it is flattened into columns
 such as ``address.city``. A document is a list of rows, or an object whose members are such lists,
 one for each table. A document is read whole, JSON Lines line by line.
+
+``json_tables`` is the entry point. It returns ``JsonTable`` objects, which implement ``Table``
+(``table.py``). For example, ``{"nodes": [...], "links": [...], "title": "x"}`` in ``graph.json``
+gives the tables ``nodes`` and ``links``, and a table ``graph_file`` with one row for the rest. JSON
+has no header, so a table reads all rows once to find its columns. The *spool*, a temporary file,
+keeps the parsed rows for later passes.
 """
 
 import re
@@ -38,15 +44,17 @@ from rayft.transfer.text_files import TextFile
 # names.
 COLUMNS_MAX: Final = 2_000
 
+# a document with more nested lists of objects has a row under each key
 _WRAPPED_LISTS_MAX: Final = 20
 
-_LINKS: Final = ("links", "edges")
+_LINKS: Final = ("links", "edges")  # the names that D3 and NetworkX give the list of relationships
 _NETWORKX: Final = ("directed", "multigraph")  # these describe the format of its graphs
 _EMPTY: Final[tuple[Any, ...]] = (None, [], {})
 _ENDS: Final = ("source", "target")
+# the column that is added to nodes if links refer to their positions
 _POSITION: Final = "(position)"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_WRAPPERS: Final[dict[str, Callable[[str], Any]]] = {
+_EXTENDED_JSON: Final[dict[str, Callable[[str], Any]]] = {
     **dict.fromkeys(("$oid", "$date"), str),
     **dict.fromkeys(("$numberInt", "$numberLong"), int),
     "$numberDouble": float,
@@ -79,17 +87,17 @@ class JsonTable(Table):
         self.origin = origin
         self._spool = spool
         self.rows = rows
-        self._names: dict[str, None] = {}
-        self._lists: dict[str, None] = {}
-        count = sum(len(block.lines) + len(block.broken) for block, _ in self._parts())
-        if not self._names:
+        self._column_names: dict[str, None] = {}
+        self._list_paths: dict[str, None] = {}
+        count = sum(len(block.lines) + len(block.broken) for block, _ in self._spooled_parts())
+        if not self._column_names:
             raise FileProblem(f"{origin} is not a table: it needs an object for each row")
         # The paths within the rows, such as ``data.items``, that lead to lists of objects.
-        self.object_lists = list(self._lists)
+        self.object_lists = list(self._list_paths)
         partition = typed_partitions([path])[path]
-        self._partition = {n: v for n, v in partition.items() if n not in self._names}
+        self._partition = {n: v for n, v in partition.items() if n not in self._column_names}
         self.partitions = self._partition.keys()
-        super().__init__(name, origin, [*self._names, *self._partition], count, [path])
+        super().__init__(name, origin, [*self._column_names, *self._partition], count, [path])
 
     def derived(self, name: str, path: str, rows: Rows) -> JsonTable:
         """Make a table of the file's rows at ``path``, or without one, in this table's place."""
@@ -112,38 +120,42 @@ class JsonTable(Table):
         return table
 
     def blocks(self) -> Iterator[TableBlock]:
-        for block, found in self._parts():
-            columns = [found.get(name) or [None] * len(block.lines) for name in self._names]
+        for block, columns_by_name in self._spooled_parts():
+            columns = [
+                columns_by_name.get(name) or [None] * len(block.lines)
+                for name in self._column_names
+            ]
             columns += ([v] * len(block.lines) for v in self._partition.values())
             yield TableBlock(block.lines, columns, block.broken)
 
-    def _parts(self) -> Iterator[_Part]:
-        return self._spool.kept(self, self._read())
+    def _spooled_parts(self) -> Iterator[_Part]:
+        return self._spool.kept(self, self._read_parts())
 
-    def _read(self) -> Iterator[_Part]:
+    def _read_parts(self) -> Iterator[_Part]:
         """Yield the parts, and note the names that they have."""
         if isinstance(self.rows, JsonLines):
             batches = self.rows.batches()
         else:
             batches = map(list, batched(self.rows(), BLOCK_ROWS, strict=False))
-        for some in batches:
-            if isinstance(some, list):
-                yield self._part(some)
+        for batch in batches:
+            if isinstance(batch, list):
+                yield self._part_of_rows(batch)
             else:
-                self._add_names(some[1])
-                yield TableBlock(some[0], ()), some[1]
+                lines, columns = batch
+                self._add_names(columns)
+                yield TableBlock(lines, ()), columns
 
     def _add_names(self, names: Iterable[str]) -> None:
-        self._names.update(dict.fromkeys(names))
-        if len(self._names) > COLUMNS_MAX:
+        self._column_names.update(dict.fromkeys(names))
+        if len(self._column_names) > COLUMNS_MAX:
             raise FileProblem(f"{self.origin} is not a table: it has over {COLUMNS_MAX:,} columns")
 
-    def _part(self, some: NumberedRows) -> _Part:
+    def _part_of_rows(self, numbered_rows: NumberedRows) -> _Part:
         """Convert decoded rows to columns. A row that cannot be used is listed as broken."""
-        found = [(line, self._cells(row)) for line, row in some]
-        broken = [(line, row) for line, row in found if isinstance(row, str)]
-        lines = np.array([line for line, row in found if not isinstance(row, str)], np.int64)
-        rows = [row for _, row in found if not isinstance(row, str)]
+        converted = [(line, self._cells(row)) for line, row in numbered_rows]
+        broken = [(line, row) for line, row in converted if isinstance(row, str)]
+        lines = np.array([line for line, row in converted if not isinstance(row, str)], np.int64)
+        rows = [row for _, row in converted if not isinstance(row, str)]
         self._add_names(names := dict.fromkeys(chain.from_iterable(rows)))
         columns: Columns = {name: list(map(dict.get, rows, repeat(name))) for name in names}
         return TableBlock(lines, (), broken), columns
@@ -158,11 +170,13 @@ class JsonTable(Table):
             return row
         try:
             cells = flat(row)
-            if len(self._lists) < COLUMNS_MAX:
-                self._lists.update((name, None) for name, cell in cells.items() if is_rows(cell))
+            if len(self._list_paths) < COLUMNS_MAX:
+                self._list_paths.update(
+                    (name, None) for name, cell in cells.items() if is_rows(cell)
+                )
             if len(cells) < _leaf_count(row) and not self.allows_nested:
                 return "a key with a dot has the same name as a member of an object in this row"
-            return _whole(row) if self.allows_nested else cells
+            return _with_nested_objects(row) if self.allows_nested else cells
         except RecursionError:
             return "this row is nested too deeply"
 
@@ -176,8 +190,8 @@ def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
         return JsonTable(name, origin, path, partial(enumerate, rows, 1), nested, spool)
 
     # The file is JSON Lines if its first line is a whole object, and another line follows.
-    filled = (row for _, row in JsonLines(file)())
-    if isinstance(next(filled, None), dict) and next(filled, None) is not None:
+    decoded_lines = (row for _, row in JsonLines(file)())
+    if isinstance(next(decoded_lines, None), dict) and next(decoded_lines, None) is not None:
         return [JsonTable(name, str(path), path, JsonLines(file), nested, spool)]
     with file.open() as text:
         try:
@@ -187,6 +201,7 @@ def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
     members = document.items() if isinstance(document, dict) else ()
     lists = {key: rows for key, rows in members if is_rows(rows)}
     if not lists or path.name.lower().removesuffix(".gz").endswith(("jsonl", "ndjson")):
+        # The document is one table: a list of rows, or a single row.
         is_keyed = isinstance(document, dict) and all(type(v) is dict for v in document.values())
         if is_keyed and not _is_wrapper(document):
             raise FileProblem(f"{path} is not a table: write its rows as a list of objects")
@@ -197,11 +212,12 @@ def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
     if by_position:
         nodes = enumerate(lists["nodes"])
         lists["nodes"] = [{**node, _POSITION: position} for position, node in nodes]
-    # A label keeps neither digits nor signs, so BOARD01 or C++ is data, and not only a name.
-    are_values = not all(re.fullmatch(r"@?(?:[^\W\d]|[ -])*", key) for key in lists)
+    # A table's name becomes a label, which keeps neither digits nor signs. So a key such as BOARD01
+    # or C++ is also stored in a column, as are keys that would give the same label.
+    keys_are_data = not all(re.fullmatch(r"@?(?:[^\W\d]|[ -])*", key) for key in lists)
     alike = alike_names(lists)
     for key, rows in lists.items():
-        if are_values or key in alike:
+        if keys_are_data or key in alike:
             column = _free_key(rows, "list")
             rows = [{**row, column: key} if isinstance(row, dict) else row for row in rows]
         is_wrapper = len(lists) == 1 and key in ("data", "rows", "records", "results", "items")
@@ -215,8 +231,10 @@ def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
             table.is_numbered = True
         tables.append(table)
     # The document's other members become a further table with one row.
-    syntax = _NETWORKX if "nodes" in lists else ()
-    rest = {k: v for k, v in document.items() if not (k in lists or k in syntax or v in _EMPTY)}
+    format_keys = _NETWORKX if "nodes" in lists else ()
+    rest = {
+        k: v for k, v in document.items() if not (k in lists or k in format_keys or v in _EMPTY)
+    }
     if rest:
         tables.append(table_of(f"{name}_file", str(path), [rest]))
         tables[-1].is_aside = True
@@ -265,6 +283,7 @@ def _names_by_position(links: Any, nodes: Any) -> bool:
     ends = [text for text in texts if text.isdecimal()]
     if 2 * len(ends) <= len(cells) or not set(map(str, range(len(nodes)))).issuperset(ends):
         return False
+    # The numbers are ids after all if a property of the nodes could be what they refer to.
     for name in nodes[0]:
         texts = [str(node.get(name)) for node in nodes]
         is_id = name.lower() == "id" and any(map(str.isdigit, texts))
@@ -280,13 +299,13 @@ def is_rows(value: Any) -> bool:
 
 def flat(row: dict[str, Any], prefix: str = "") -> dict[str, Any]:
     """Replace the objects within a row by their members, with names such as ``address.city``."""
-    found: dict[str, Any] = {}
+    cells: dict[str, Any] = {}
     for name, value in row.items():
         if isinstance(value, dict) and isinstance(value := _unwrapped(value), dict):
-            found.update(flat(value, f"{prefix}{name}."))
+            cells.update(flat(value, f"{prefix}{name}."))
         else:
-            found[prefix + name] = value
-    return found
+            cells[prefix + name] = value
+    return cells
 
 
 def _leaf_count(value: Any) -> int:
@@ -295,7 +314,7 @@ def _leaf_count(value: Any) -> int:
     return sum(map(_leaf_count, value.values())) if is_object else 1
 
 
-def _whole(row: dict[str, Any]) -> dict[str, Any]:
+def _with_nested_objects(row: dict[str, Any]) -> dict[str, Any]:
     """Keep a row's nested objects, and only unwrap the values of Extended JSON in it."""
     if PLAIN_TYPES.issuperset(map(type, row.values())):
         return row
@@ -307,7 +326,7 @@ def _unwrapped_within(value: Any) -> Any:
         is_plain = PLAIN_TYPES.issuperset(map(type, value))
         return value if is_plain else list(map(_unwrapped_within, value))
     if type(value) is dict and type(value := _unwrapped(value)) is dict:
-        return _whole(value)
+        return _with_nested_objects(value)
     return value
 
 
@@ -321,6 +340,6 @@ def _unwrapped(value: dict[str, Any]) -> Any:
         if name == "$date" and not isinstance(inner, str):
             count = _unwrapped(inner) if isinstance(inner, dict) else inner
             return (_EPOCH + timedelta(milliseconds=count)).isoformat()
-        if name in _WRAPPERS and isinstance(inner, str):
-            return _WRAPPERS[name](inner)
+        if name in _EXTENDED_JSON and isinstance(inner, str):
+            return _EXTENDED_JSON[name](inner)
     return value

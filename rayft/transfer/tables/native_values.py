@@ -42,6 +42,7 @@ def rounded_member(cell: Any) -> str:
 
 
 def _converted(cell: Any) -> Any:
+    """Replace Python's dates, times and decimals by graph values, also within lists and maps."""
     if type(cell) in PLAIN_TYPES:
         return cell
     if type(cell) is list:

@@ -3,6 +3,12 @@
 Columns are named as in the CSV files of ``neo4j-admin``, such as ``born:date``. Strings, numbers,
 Booleans and lists of them use Parquet's native types. Values such as dates and points are written
 as text, so that they round-trip exactly.
+
+The export calls ``ParquetWriter.node`` and ``relationship`` for single entities, or ``blocks`` for
+many in Arrow arrays, and ``finish`` at the end. The *key* of a file is ``("nodes", *labels)`` or
+``("relationships", type)``. Rows are buffered, and written in batches. A Parquet file's columns are
+fixed by its first batch, so a later entity with a new property or another type begins a further
+file.
 """
 
 import json
@@ -43,6 +49,7 @@ class _ExportedParquetFile:
         self.buffer = BytesIO()
 
     def flush(self) -> None:
+        """Append the writer's buffered bytes to the file on disk."""
         with self.path.open("ab") as file:
             file.write(self.buffer.getvalue())
         self.buffer.seek(0)
@@ -61,7 +68,7 @@ class ParquetWriter:
     def __init__(self, folder: Path) -> None:
         self._folder = folder
         self._files: dict[tuple[str, ...], list[_ExportedParquetFile]] = {}
-        self._all: list[_ExportedParquetFile] = []
+        self._all_files: list[_ExportedParquetFile] = []
         self._waiting = 0
         folder.mkdir(parents=True, exist_ok=True)
 
@@ -73,57 +80,60 @@ class ParquetWriter:
 
     def blocks(self, blocks: Sequence[EntityBlock]) -> None:
         for block in blocks:
-            file = self._file(block.key, block.types)
+            file = self._file_for(block.key, block.types)
             names = list(block.key[1:]) if block.is_of_nodes else block.key[1]
             kind = arrow.list_(arrow.string()) if block.is_of_nodes else arrow.string()
             ids = [*block.ids, arrow.repeat(arrow.scalar(names, kind), len(block))]
-            arrays = {_column(n, block.types[n]): array for n, array in block.properties.items()}
+            arrays = {
+                _column_name(n, block.types[n]): array for n, array in block.properties.items()
+            }
             file.blocks.append((len(file.rows), dict(zip(file.ids, ids, strict=True)) | arrays))
-            self._added(file, len(block))
+            self._count_buffered(file, len(block))
 
     def finish(self) -> Sequence[str]:
-        for file in self._all:
+        for file in self._all_files:
             self._write(file)
             file.writer.close()
             file.flush()
-        return json_notes(kind for file in self._all for kind in file.types.values())
+        return json_notes(kind for file in self._all_files for kind in file.types.values())
 
     def _add(self, key: tuple[str, ...], ids: Sequence[Any], properties: Mapping[str, Any]) -> None:
         types = {name: type_of(value) for name, value in properties.items()}
-        file = self._file(key, types)
-        cells = {_column(n, types[n]): _cell(v, types[n]) for n, v in properties.items()}
+        file = self._file_for(key, types)
+        cells = {_column_name(n, types[n]): _cell(v, types[n]) for n, v in properties.items()}
         file.rows.append(dict(zip(file.ids, ids, strict=True)) | cells)
-        self._added(file, 1)
+        self._count_buffered(file, 1)
 
-    def _file(self, key: tuple[str, ...], types: Mapping[str, str]) -> _ExportedParquetFile:
+    def _file_for(self, key: tuple[str, ...], types: Mapping[str, str]) -> _ExportedParquetFile:
         """Find or begin a file for properties of these types, and add their columns."""
         files = self._files.setdefault(key, [])
         file = next((one for one in files if one.takes(types)), None)
         if file is None:
-            path = new_path(self._folder, key, len(self._all) + 1, "parquet")
+            path = new_path(self._folder, key, len(self._all_files) + 1, "parquet")
             file = _ExportedParquetFile(path, ID_COLUMNS[key[0]])
             files.append(file)
-            self._all.append(file)
+            self._all_files.append(file)
         file.types.update(types)
         return file
 
-    def _added(self, file: _ExportedParquetFile, count: int) -> None:
+    def _count_buffered(self, file: _ExportedParquetFile, count: int) -> None:
         """Count newly buffered rows, and write one file or all if too many are waiting."""
         file.waiting += count
         self._waiting += count
         if file.waiting >= ROWS:
             self._write(file)
         elif self._waiting >= WAITING_MAX:
-            for one in self._all:
+            for one in self._all_files:
                 self._write(one)
 
     def _write(self, file: _ExportedParquetFile) -> None:
+        """Write a file's buffered rows. The first call fixes its columns."""
         if file.writer is None:
             file.schema = self._schema(file)
             file.path.write_bytes(b"")
             file.writer = parquet.ParquetWriter(file.buffer, file.schema)
         if file.waiting:
-            file.writer.write_table(self._with_blocks(file, self._table(file)))
+            file.writer.write_table(self._with_blocks(file, self._table_of_rows(file)))
             file.flush()
         self._waiting -= file.waiting
         file.waiting = 0
@@ -141,7 +151,7 @@ class ParquetWriter:
             start = stop
         return arrow.concat_tables([*tables, rows[start:]])
 
-    def _table(self, file: _ExportedParquetFile) -> Any:
+    def _table_of_rows(self, file: _ExportedParquetFile) -> Any:
         """Convert the buffered rows to an Arrow table, visiting only the cells that rows have."""
         cells: dict[str, tuple[list[int], list[Any]]] = {n: ([], []) for n in file.schema.names}
         for number, row in enumerate(file.rows):
@@ -152,6 +162,7 @@ class ParquetWriter:
         columns = []
         for field in file.schema:
             numbers, values = cells[field.name]
+            # The rows without this cell point to the null that is appended to the values.
             places = np.full(len(file.rows), len(values))
             places[numbers] = np.arange(len(values))
             columns.append(arrow.array([*values, None], field.type).take(places))
@@ -159,25 +170,30 @@ class ParquetWriter:
 
     def _schema(self, file: _ExportedParquetFile) -> Any:
         text = arrow.string()
-        whole = arrow.int64()
-        ids = {":ID": whole, ":LABEL": arrow.list_(text), ":START_ID": whole, ":END_ID": whole}
+        integer = arrow.int64()
+        ids = {
+            ":ID": integer,
+            ":LABEL": arrow.list_(text),
+            ":START_ID": integer,
+            ":END_ID": integer,
+        }
         fields: list[tuple[str, Any]] = [(name, ids.get(name, text)) for name in file.ids]
-        natives = {"string": text, "long": whole, "double": arrow.float64()}
+        natives = {"string": text, "long": integer, "double": arrow.float64()}
         natives["boolean"] = arrow.bool_()
         for name, kind in file.types.items():
             if kind == "byte[]":
-                found = arrow.binary()
+                arrow_type = arrow.binary()
             elif kind.startswith("vector"):
-                found = arrow.list_(whole if kind == _LONG_VECTOR else arrow.float64())
+                arrow_type = arrow.list_(integer if kind == _LONG_VECTOR else arrow.float64())
             elif kind.endswith("[]"):
-                found = arrow.list_(natives.get(kind.removesuffix("[]"), text))
+                arrow_type = arrow.list_(natives.get(kind.removesuffix("[]"), text))
             else:
-                found = natives.get(kind, text)
-            fields.append((_column(name, kind), found))
+                arrow_type = natives.get(kind, text)
+            fields.append((_column_name(name, kind), arrow_type))
         return arrow.schema(fields)
 
 
-def _column(name: str, kind: str) -> str:
+def _column_name(name: str, kind: str) -> str:
     return f"{name}:{'string[]' if kind == '[]' else kind}"
 
 

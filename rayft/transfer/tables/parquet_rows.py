@@ -3,6 +3,9 @@
 A Parquet file has one schema, and the last row may still widen it: a Float follows Integers, a node
 has one more property. So the rows first go to a temporary file, in batches that each have their own
 types. Then every batch is cast to the types that hold all rows (``frames/arrow_types.py``).
+
+``write_parquet_rows`` is the entry point. A ``WireColumn`` is one column of a batch of result rows,
+as the server has sent it.
 """
 
 import tempfile

@@ -6,6 +6,9 @@ structs. Arrow returns intervals as raw bytes, and older versions do the same fo
 An INT96 timestamp, as Spark and Hive write it, has a day and nanoseconds. Arrow's 64-bit timestamps
 have either the full range of years or nanosecond precision, so such a file is read twice: in
 microseconds and in nanoseconds.
+
+``arrow_tables.py`` calls ``leaf_types`` once for a file, and ``column_cells`` for each column of
+each block. Most columns have no such type, and are converted by ``array_cells`` alone.
 """
 
 import struct
@@ -46,17 +49,23 @@ def column_cells(array: Any, in_nanos: Any, types: Iterator[str]) -> Sequence[An
 
     INT96 was read as microseconds for ``array``, and as nanoseconds for ``in_nanos``.
     """
-    own = [next(types) for _ in range(_leaf_count(array.type))]
-    if {INT96, *_FROM_BYTES}.isdisjoint(own) and not has_type(array.type, is_of_ray):
+    column_leaf_types = [next(types) for _ in range(_leaf_count(array.type))]
+    if {INT96, *_FROM_BYTES}.isdisjoint(column_leaf_types) and not has_type(array.type, is_of_ray):
         return array_cells(array)
-    if own == [INT96] and _is_timestamp(array) and not _further_nanos(array, in_nanos).any():
+    # Timestamps without a part below a microsecond need no second reading.
+    if (
+        column_leaf_types == [INT96]
+        and _is_timestamp(array)
+        and not _further_nanos(array, in_nanos).any()
+    ):
         return array_cells(array)
-    kinds = iter(own)
-    finer = iter(_leaves(in_nanos))
+    remaining_types = iter(column_leaf_types)
+    leaves_in_nanos = iter(_leaves(in_nanos))
 
     def values(leaf: Any) -> list[Any]:
-        kind, *_ = [next(kinds) for _ in range(_leaf_count(leaf.type))]
-        return _leaf_values(leaf, next(finer), kind)
+        """Convert the next leaf. An extension type may cover several leaves of the schema."""
+        kind, *_ = [next(remaining_types) for _ in range(_leaf_count(leaf.type))]
+        return _leaf_values(leaf, next(leaves_in_nanos), kind)
 
     return array_values(array, values)
 
@@ -84,6 +93,7 @@ def _leaves(array: Any) -> list[Any]:
 
 
 def _leaf_values(leaf: Any, in_nanos: Any, kind: str) -> list[Any]:
+    """Convert one primitive array, whose Parquet type is ``kind``, to Python values."""
     if kind == INT96 and _is_timestamp(leaf):
         micros = leaf.view("int64").to_pylist()
         nanos = _further_nanos(leaf, in_nanos).tolist()

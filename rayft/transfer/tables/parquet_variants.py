@@ -3,6 +3,10 @@
 ``metadata`` has the keys of all objects, and ``value`` the encoded value. A writer may *shred* a
 value: the parts with a usual type are then in ``typed_value``, and the rest stays in ``value``. See
 VariantEncoding.md and VariantShredding.md in Apache's repository parquet-format.
+
+A VARIANT holds any JSON-like value. ``arrow_tables.py`` makes one ``Variants`` for each file, and
+calls ``cells`` for each column that contains a VARIANT. ``_Reader`` decodes the binary encoding.
+Throughout, ``kind`` is an Arrow type.
 """
 
 import json
@@ -20,7 +24,9 @@ from rayft.frames.extras import arrow
 from rayft.transfer.tables.native_values import native_value
 
 _PIECES: Final = frozenset({"metadata", "value", "typed_value"})
+# the basic types, in a value's lowest two bits
 _PRIMITIVE, _SHORT_STRING, _OBJECT, _ARRAY = range(4)
+# The numbers of the primitive types, from the specification.
 _CONSTANTS: Final = {0: None, 1: True, 2: False}
 _BINARY: Final = 15
 _STRING: Final = 16
@@ -46,8 +52,9 @@ def _moment(unit: str, zone: str, data: bytes) -> Any:
 
 # Maps the number of each primitive type of a fixed size to that size, and to its conversion.
 _FIXED: Final[dict[int, tuple[int, Callable[[bytes], Any]]]] = {
-    **{3 + n: (2**n, _integer) for n in range(4)},
+    **{3 + n: (2**n, _integer) for n in range(4)},  # integers of 1, 2, 4 and 8 bytes
     7: (8, lambda data: struct.unpack("<d", data)[0]),
+    # a scale byte, and 4, 8 or 16 bytes of digits
     **{8 + n: (1 + 4 * 2**n, _decimal) for n in range(3)},
     11: (4, lambda data: _as_column(_integer(data), "date32")),
     12: (8, partial(_moment, "us", "UTC")),
@@ -70,6 +77,7 @@ class Variants:
         self._are_declared = "(Variant(" in str(file.schema) or b'"variant"' in (spark or b"")
 
     def is_variant(self, kind: Any) -> bool:
+        """Whether an Arrow type is the struct in which a VARIANT is stored."""
         names = {one.name for one in kind} if self._types.is_struct(kind) else set()
         if not (len(names) > 1 and "metadata" in names and names <= _PIECES):
             return False
@@ -104,17 +112,18 @@ class Variants:
             raise ValueError("a VARIANT is nested too deeply") from None
 
     def _decoded(self, cell: Any, kind: Any) -> Any:
+        """Decode each VARIANT within a cell, at any depth of structs, maps and lists."""
         if cell is None or not kind.num_fields:
             return cell
         if self.is_variant(kind):
-            return self._joined(cell, kind, _keys(cell["metadata"]))
+            return self._unshredded(cell, kind, _object_keys(cell["metadata"]))
         if self._types.is_struct(kind):
             return {one.name: self._decoded(cell[one.name], one.type) for one in kind}
         if self._types.is_map(kind):
             return {key: self._decoded(item, kind.item_type) for key, item in cell.items()}
         return [self._decoded(member, kind.value_type) for member in cell]
 
-    def _joined(self, pieces: dict[str, Any], kind: Any, keys: Sequence[str]) -> Any:
+    def _unshredded(self, pieces: dict[str, Any], kind: Any, keys: Sequence[str]) -> Any:
         """Put a value together from its shredded and its encoded part."""
         encoded = pieces.get("value")
         rest = None if encoded is None else _Reader(encoded, keys).value(0)
@@ -123,13 +132,13 @@ class Variants:
             return rest
         kind = kind.field("typed_value").type
         if type(typed) is list:
-            return [self._joined(one or {}, kind.value_type, keys) for one in typed]
+            return [self._unshredded(one or {}, kind.value_type, keys) for one in typed]
         if type(typed) is not dict:
             return typed
         if type(rest or {}) is not dict:
             raise ValueError(_DAMAGED)
         fields = {
-            name: self._joined(one, kind.field(name).type, keys)
+            name: self._unshredded(one, kind.field(name).type, keys)
             for name, one in typed.items()
             if one and any(piece is not None for piece in one.values())
         }
@@ -137,6 +146,7 @@ class Variants:
 
 
 def _storable(value: Any) -> Any:
+    """Return a value unchanged if a property can hold it, and otherwise as JSON text."""
     if type(value) in (dict, list):
         try:
             native_value(value)
@@ -149,7 +159,12 @@ def _as_json(value: Any) -> Any:
     return str(value) if isinstance(value, Decimal) else json_value(value)
 
 
-def _keys(metadata: bytes) -> list[str]:
+def _object_keys(metadata: bytes) -> list[str]:
+    """Decode the dictionary of object keys.
+
+    It has a header byte, the number of keys, their offsets, and their bytes. The header's low four
+    bits are the version, and its top two bits give the size of each number.
+    """
     if metadata[0] & 0x0F != 1:
         raise ValueError(f"a VARIANT has the unknown version {metadata[0] & 0x0F}")
     size = 1 + (metadata[0] >> 6)
@@ -165,7 +180,7 @@ class _Reader:
 
     def __init__(self, data: bytes, keys: Sequence[str]) -> None:
         self._data = data
-        self._keys = keys
+        self._object_keys = keys
         self._unread_bytes = len(data)
 
     def take(self, start: int, size: int) -> bytes:
@@ -175,16 +190,20 @@ class _Reader:
         return self._data[start : start + size]
 
     def numbers(self, start: int, count: int, size: int) -> list[int]:
+        """Read ``count`` unsigned integers of ``size`` bytes each."""
         data = self.take(start, count * size)
         return [int.from_bytes(data[n : n + size], "little") for n in range(0, len(data), size)]
 
     def value(self, start: int) -> Any:
+        """Decode the value whose first byte is at ``start``."""
         header, basic_type = divmod(self.take(start, 1)[0], 4)
         start += 1
         if basic_type == _PRIMITIVE:
             return self._primitive(header, start)
         if basic_type == _SHORT_STRING:
             return self.take(start, header).decode()
+        # An array or an object: the count, the ids of the keys (objects only), the offsets of the
+        # members, and the members. The header's bits give the size of each kind of number.
         is_large = header & (0x10 if basic_type == _OBJECT else 0x04)
         count_size = 4 if is_large else 1
         (count,) = self.numbers(start, 1, count_size)
@@ -192,7 +211,7 @@ class _Reader:
         if basic_type == _ARRAY:
             return self._members(start, count, 1 + (header & 3))
         id_size = 1 + (header >> 2 & 3)
-        names = [self._keys[number] for number in self.numbers(start, count, id_size)]
+        names = [self._object_keys[number] for number in self.numbers(start, count, id_size)]
         members = self._members(start + count * id_size, count, 1 + (header & 3))
         return dict(zip(names, members, strict=True))
 

@@ -1,4 +1,11 @@
-"""Recognizes the names that engines and warehouses give the files of one table."""
+"""Recognizes the names that engines and warehouses give the files of one table.
+
+An import uses this to read many files as one table, and to name that table (``table_name``):
+
+    orders/part-00001.parquet                  the table orders
+    orders/year=2024/part-00001.parquet        the same, with a column year (a *partition*)
+    orders_0_0_0.csv.gz                        the table orders, as Snowflake exports it
+"""
 
 import os
 import re

@@ -1,4 +1,10 @@
-"""The tables of an SQLite file, with the keys that it declares. The file is only read."""
+"""The tables of an SQLite file, with the keys that it declares. The file is only read.
+
+``sqlite_tables`` is the entry point. It returns a ``Table`` (``table.py``) for each table of the
+file, and for each SQL query that the user has named. The import turns the declared primary and
+foreign keys into node keys and relationships. The *spool*, a temporary file, keeps the rows after
+the first pass.
+"""
 
 import re
 import sqlite3
@@ -6,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from itertools import groupby
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
@@ -34,7 +40,26 @@ SELECT id, "table", "from", "to" FROM pragma_foreign_key_list(?) ORDER BY id, se
 """
 
 
+class _ColumnInfo(NamedTuple):
+    """A row of the query ``_COLUMNS``."""
+
+    name: str
+    declared_type: str
+    key_position: int  # its position in the primary key, counted from 1; 0 if it is not in the key
+
+
+class _ForeignKeyColumn(NamedTuple):
+    """A row of the query ``_FOREIGN_KEYS``: one column of one foreign key."""
+
+    key_id: int
+    other_table: str
+    own_column: str
+    other_column: str | None  # None if the key refers to the other table's primary key
+
+
 class _SqliteTable(Table):
+    """The table ``name`` of an SQLite file, or the result of ``query`` under that name."""
+
     def __init__(
         self,
         path: Path,
@@ -46,32 +71,37 @@ class _SqliteTable(Table):
     ) -> None:
         self.query = query
         rows_of = f"(\n{query.strip().rstrip(';')}\n)" if query else quoted(name)
-        # Each row is (name, declared type, position in the primary key or 0).
-        columns = database.execute(_COLUMNS, [name]).fetchall()
+        columns = _columns_of(database, name)
         if query:
             result = database.execute(f"SELECT * FROM {rows_of} LIMIT 0")  # noqa: S608
-            columns = [(column[0], "", 0) for column in result.description]
+            columns = [_ColumnInfo(column[0], "", 0) for column in result.description]
         ((count,),) = database.execute(f"SELECT count(*) FROM {rows_of}")  # noqa: S608
-        super().__init__(name, f"{path}[{name}]", [row[0] for row in columns], count, [path])
+        super().__init__(name, f"{path}[{name}]", [one.name for one in columns], count, [path])
         self.part = name
         self._encoding = encoding
         self._spool = spool
-        cells = {_folded(row[0]): f"own.{quoted(row[0])}" for row in columns}
-        self._booleans = [n for n, row in enumerate(columns) if row[1].upper().startswith("BOOL")]
-        keyed = sorted((row[2], header) for row, header in zip(columns, self.header, strict=True))
-        self.primary_key = tuple(header for place, header in keyed if place)
-        spelled = dict(zip(cells, self.header, strict=True))
+        # The SQL expression that reads each column.
+        expressions = {_folded(one.name): f"own.{quoted(one.name)}" for one in columns}
+        self._boolean_positions = [
+            n for n, one in enumerate(columns) if one.declared_type.upper().startswith("BOOL")
+        ]
+        key_positions = (one.key_position for one in columns)
+        in_key_order = sorted(zip(key_positions, self.header, strict=True))
+        self.primary_key = tuple(header for position, header in in_key_order if position)
+        header_names = dict(zip(expressions, self.header, strict=True))
         foreign_keys = []
-        # Each row is one column of a foreign key: (key's id, other table, own column, its column).
         declared = [] if query else database.execute(_FOREIGN_KEYS, [name]).fetchall()
-        for _, group in groupby(declared, lambda row: row[0]):
-            rows = list(group)
-            own = tuple(spelled[_folded(row[2])] for row in rows)
-            key = tuple(row[3] for row in rows if row[3])
-            foreign_keys.append(ForeignKey(own, rows[0][1], key))
-            cells |= _as_the_key_is_spelled(database, [row[2] for row in rows], rows[0][1], key)
+        for _, group in groupby(map(_ForeignKeyColumn._make, declared), lambda one: one.key_id):
+            key_columns = list(group)
+            other_table = key_columns[0].other_table
+            own_columns = [one.own_column for one in key_columns]
+            other_key = tuple(one.other_column for one in key_columns if one.other_column)
+            own_headers = tuple(header_names[_folded(column)] for column in own_columns)
+            foreign_keys.append(ForeignKey(own_headers, other_table, other_key))
+            expressions |= _as_the_key_is_spelled(database, own_columns, other_table, other_key)
         self.foreign_keys = tuple(foreign_keys)
-        self._select = f"SELECT {', '.join(cells.values())} FROM {rows_of} AS own"  # noqa: S608
+        selected = ", ".join(expressions.values())
+        self._select = f"SELECT {selected} FROM {rows_of} AS own"  # noqa: S608
 
     def _text(self, data: bytes) -> str:
         """Decode a cell. SQLite stores whatever bytes a program has given it as text."""
@@ -94,10 +124,14 @@ class _SqliteTable(Table):
             database.text_factory = self._text
             for block in blocks_of(enumerate(database.execute(self._select), 1), len(self.header)):
                 columns = list(block.columns)
-                for number in self._booleans:  # SQLite stores Booleans as 0 and 1
+                for number in self._boolean_positions:  # SQLite stores Booleans as 0 and 1
                     columns[number] = [bool(c) if c in (0, 1) else c for c in columns[number]]
                 block.columns = columns
                 yield block
+
+
+def _columns_of(database: sqlite3.Connection, table: str) -> list[_ColumnInfo]:
+    return [_ColumnInfo(*row) for row in database.execute(_COLUMNS, [table])]
 
 
 def _as_the_key_is_spelled(
@@ -109,9 +143,10 @@ def _as_the_key_is_spelled(
     """
     if not database.execute(_HAS_COLLATION, [table]).fetchall():
         return {}
-    there = sorted(database.execute(_COLUMNS, [table]), key=lambda row: row[2])
-    key = key or tuple(row[0] for row in there if row[2])
-    if len(key) != len(columns) or {*map(_folded, key)} - {_folded(row[0]) for row in there}:
+    other_columns = sorted(_columns_of(database, table), key=lambda one: one.key_position)
+    key = key or tuple(one.name for one in other_columns if one.key_position)
+    unknown_columns = {*map(_folded, key)} - {_folded(one.name) for one in other_columns}
+    if len(key) != len(columns) or unknown_columns:
         return {}
     pairs = {
         _folded(name): (f"other.{quoted(part)}", f"own.{quoted(name)}")
@@ -136,18 +171,20 @@ def sqlite_tables(
     Also returns the names of the virtual tables that have cells. Raises ``FileProblem``.
     """
     with _opened(path) as database:
-        listed = dict(database.execute(_TABLES))
-        virtual = [name for name, text in listed.items() if text.startswith("CREATE VIRTUAL")]
-        shadows = [m[0] for m in map(_SHADOW.fullmatch, listed) if m and m[1] in virtual]
-        names = [name for name in listed if name not in (*virtual, *shadows, *queries)]
+        definitions = dict(database.execute(_TABLES))
+        virtual = [name for name, text in definitions.items() if text.startswith("CREATE VIRTUAL")]
+        shadows = [m[0] for m in map(_SHADOW.fullmatch, definitions) if m and m[1] in virtual]
+        names = [name for name in definitions if name not in (*virtual, *shadows, *queries)]
         # A full-text index of another table has no cells of its own.
-        filled = [n for n in virtual if not (n in queries or _INDEX.search(listed[n]))]
+        virtual_with_cells = [
+            n for n in virtual if not (n in queries or _INDEX.search(definitions[n]))
+        ]
         if not (names or queries):
             raise FileProblem(f"{path} is empty: it has no tables")
-        named = dict.fromkeys(names, "") | dict(queries)
+        query_by_name = dict.fromkeys(names, "") | dict(queries)
         return [
-            _SqliteTable(path, database, encoding, spool, *one) for one in named.items()
-        ], filled
+            _SqliteTable(path, database, encoding, spool, *one) for one in query_by_name.items()
+        ], virtual_with_cells
 
 
 @contextmanager

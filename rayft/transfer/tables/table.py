@@ -1,4 +1,13 @@
-"""``Table``: the common interface of all readers of rows, whatever the file format."""
+"""``Table``: the common interface of all readers of rows, whatever the file format.
+
+Each format (CSV, JSON, Parquet, workbooks, SQLite, data frames) has a subclass. It gives the column
+names to ``__init__``, and implements ``blocks``, which yields the rows in batches of columns. An
+import reads a table more than once: first to guess types and keys, and then to write the graph.
+
+The many attributes are facts that a reader knows about its file, or that the import has decided.
+Their defaults fit a plain table. A *mapping* says how tables become nodes and relationships, and a
+*proposal* is the mapping that the import has guessed. A *flag* is an option of the command.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -38,7 +47,7 @@ class Table:
     is_typed_in = False
     decimal_is_unknown = False  # whether 1.234 might mean 1234
     is_declared = False  # whether a schema says what each column is, so that nothing is guessed
-    is_counted = True
+    is_counted = True  # whether ``row_count`` is exact
     is_aside = False  # whether it only describes the other tables of its file
     delimiter = dialect = ""  # for CSV files, as a mapping file saves them
     allows_nested = False  # whether the target database stores maps and nested lists
@@ -80,7 +89,7 @@ class Table:
         self.family = name
         self.origin = origin
         self.raw_header = list(header)
-        self.header = _distinct(header)
+        self.header = _unique_names(header)
         self.row_count = row_count  # an estimate, unless ``is_counted``
         self.paths = list(paths)
         # The files, folder or address that a mapping file names in order to open the table again.
@@ -137,7 +146,7 @@ def blocks_of(rows: Iterable[tuple[int, Sequence[Any]]], width: int) -> Iterator
         yield TableBlock(np.array([line for line, _ in some], np.int64), columns)
 
 
-def _distinct(header: Sequence[str | None]) -> list[str]:
+def _unique_names(header: Sequence[str | None]) -> list[str]:
     """Make a header's names unique, by numbering those that repeat, such as ``:IGNORE``."""
     seen: Counter[str] = Counter()
     names = []

@@ -11,6 +11,10 @@ If the graph has the column's property already, its type there takes precedence 
 
 A form is written as the pair (type, convention), such as ``("double", ",")`` for 1,5. The guess
 starts with all forms, and drops each one that some cell does not match.
+
+For the cells ``1``, ``2.5`` and ``NA``, the first cell drops all forms but those of numbers, and
+the second leaves ``("double", ".")``. ``NA`` is a *null mark*: a text that stands for a missing
+value.
 """
 
 import datetime
@@ -126,7 +130,7 @@ class TypeGuess:
         self._first_with_separator = ""  # the first cell with a separator between digits
         self._has_fraction = False  # whether a text cell is a number that is not whole
         self._has_repeats = False  # whether a text occurs twice in one of the sampled blocks
-        self._first: Any = None  # the first cell that has a value
+        self._first_value: Any = None  # the first cell that has a value
         # For each rejected form, the line and the text of the first cell that lacks it.
         self._first_mismatches: dict[Form, tuple[int, str]] = {}
         # For each decimal separator, a number that a float would round; for "", a typed one.
@@ -139,8 +143,8 @@ class TypeGuess:
         filled = np.flatnonzero(~null_mask(cells))
         if not len(filled):
             return
-        if self._first is None:
-            self._first = cells[filled.item(0)]
+        if self._first_value is None:
+            self._first_value = cells[filled.item(0)]
         if type(cells) is TypedCells and cells.vector.kind is not Kind.STRING:
             self._native_types.add(type(cells[filled.item(0)]))
             if cells.vector.kind is Kind.INT:
@@ -171,13 +175,16 @@ class TypeGuess:
             self._text_count += len(distinct)
             self._has_repeats |= len(distinct) < len(texts)
         first = texts[0]
+        # Two shortcuts avoid matching every cell against every form. Plain integers fit all forms
+        # of numbers.
         are_digits = texts.are_numerals(_INTEGER_DIGITS)  # plain integers have no separator
-        # The forms that begin with a year take any digit in the place of another.
+        # If the cells begin with a year and differ only in their digits, the first one speaks for
+        # all.
         are_alike = _YEAR_FIRST.match(first) and texts.have_one_shape()
         for form in list(self._forms):
             if are_digits and form[0] in ("long", "double"):
                 continue
-            row = 0
+            row = 0  # the first row that lacks the form
             if PATTERNS[form].fullmatch(first):
                 if are_alike or (fits := texts.matching(PATTERNS[form])).all():
                     longest = int(texts.lengths.max())
@@ -189,6 +196,7 @@ class TypeGuess:
                 lines[has_value].item(row),
                 texts[row] if row else first,
             )
+        # Collect what ``result`` needs for its questions and notes.
         if not (self._first_with_separator or are_digits):
             searched = texts if self._forms else sample
             self._first_with_separator = next(
@@ -249,23 +257,24 @@ class TypeGuess:
         if self._rounded_member:
             return Guessed(replace(column, type="double[]"), rounded=self._rounded_member)
         if column.name in self._table.padded_columns:
-            return Guessed(self._typed(column, "", ""))
-        if short := self._with_short_years(column):
-            return short
+            return Guessed(self._typed_column(column, "", ""))
+        if with_short_years := self._with_short_years(column):
+            return with_short_years
         convention = self._choose_convention(self.conventions, column, settled)
         if convention is None:
             return self._undecided(column, self.conventions)
-        kind = self._type(next((kind for kind, own in self._forms if own == convention), ""))
+        kind = self._common_type(next((kind for kind, own in self._forms if own == convention), ""))
+        # Ids, versions and codes stay text, although they look like floats or Booleans.
         if kind == "double" and self._has_fraction:
             column = replace(column, is_id=column.is_id or self._are_unique_only_as_text())
             kind = "" if column.is_id or is_named_as_text(column.name, kind) else kind
         elif kind == "boolean" and is_named_as_text(column.name, kind):
             kind = ""
-        found = self._typed(column, kind, convention)
+        typed = self._typed_column(column, kind, convention)
         rounded = self._rounded.get(convention) or self._rounded.get("", "")
         if kind != "double" and Decimal not in self._native_types:
             rounded = ""
-        return Guessed(found, self._note(found, bool(kind)), rounded=rounded)
+        return Guessed(typed, self._note(typed, bool(kind)), rounded=rounded)
 
     def _are_unique_only_as_text(self) -> bool:
         """Whether all cells differ, but two are the same number, as sections 1.1 and 1.10 are."""
@@ -281,13 +290,14 @@ class TypeGuess:
         if not (order and is_text) or TEXT_NAMES["double"].search(column.name):
             return None
         dates = list(map(WRITTEN_DATE.fullmatch, self._sample))
+        # Group 4 of a match is the year, and group 5 is the time.
         if not all(one and len(one[4]) == 2 for one in dates):
             return None
         if not column.reading.century:
             text = replace(column, type=self._text_type)
             return Guessed(text, open_flag="century", example=self._sample[0])
         kind = "localdatetime" if any(one and one[5] for one in dates) else "date"
-        return Guessed(self._typed(column, kind, order))
+        return Guessed(self._typed_column(column, kind, order))
 
     def result_as(self, kind: str, column: ImportColumn, settled: set[str]) -> Guessed:
         """Give the column the type ``kind``, which its property has in the graph."""
@@ -296,33 +306,40 @@ class TypeGuess:
                 f"{column.name!r} has the type {kind} in the graph, so it loses the leading zeros "
                 "of its format" + hint(f"; {option('column')} changes the column's type")
             )
-            return Guessed(replace(self._typed(column, kind, ""), keeps_misfits=True), note)
+            return Guessed(replace(self._typed_column(column, kind, ""), keeps_misfits=True), note)
         guessed = self.result(column, settled)
         column = replace(column, is_id=guessed.column.is_id)
         needs_century = guessed.open_flag == "century" and "date" in kind
         if needs_century or (guessed.column.type == kind and not guessed.open_flag):
             return guessed
-        is_declared = self._native_types and not self._text_count and guessed.column.type == NATIVE
-        if is_declared and (kind, self._native_types) != ("localdatetime", {datetime.date}):
+        # Cells that the file has typed keep their type, except for a workbook's dates at midnight.
+        has_only_native_cells = (
+            self._native_types and not self._text_count and guessed.column.type == NATIVE
+        )
+        if has_only_native_cells and (kind, self._native_types) != (
+            "localdatetime",
+            {datetime.date},
+        ):
             return guessed
         if kind == "string":
             if self._native_types and self._text_count:
                 return guessed  # the file format already distinguishes text from other types
-            return Guessed(replace(self._typed(column, "", ""), type=kind))
+            return Guessed(replace(self._typed_column(column, "", ""), type=kind))
+        # Text cells are read as the graph's type where they fit, and keep their own type elsewhere.
         conventions = self._likely_conventions(kind)
         convention = self._choose_convention(conventions, column, settled)
         if convention is None:
             return self._undecided(column, conventions)
-        adopted = replace(self._typed(column, kind, convention), keeps_misfits=True)
+        with_graph_type = replace(self._typed_column(column, kind, convention), keeps_misfits=True)
         is_mixed = self._native_types and self._text_count and guessed.column.type == NATIVE
         # If a typed file mixes "7" and 7, the first import kept both types. Do the same now.
-        if is_mixed and self._may_change_text(adopted):
+        if is_mixed and self._may_change_text(with_graph_type):
             return guessed
         if (kind, convention) not in self._first_mismatches:
-            return Guessed(adopted, guessed.note if is_mixed else "")
+            return Guessed(with_graph_type, guessed.note if is_mixed else "")
         line, cell = self._first_mismatches[kind, convention]
         return Guessed(
-            adopted,
+            with_graph_type,
             f"{column.name!r} has the type {kind} in the graph, unlike {cell[:40]!r} in line "
             f"{line}. Cells that do not fit keep their own type"
             + hint(f"; {option('column')} changes the column's"),
@@ -350,6 +367,7 @@ class TypeGuess:
         """Choose one of the possible conventions. Returns None if the user must decide."""
         if len(conventions) <= 1:
             return "".join(conventions)
+        # The user's option comes first, then the other columns, and then the default of a point.
         if given := column.reading.decimal if conventions & _DECIMALS else column.reading.dates:
             return given
         if len(settled & conventions) == 1:
@@ -363,10 +381,12 @@ class TypeGuess:
         text = replace(column, type=self._text_type)
         return Guessed(text, open_flag=flag, example=self._first_with_separator)
 
-    def _typed(self, column: ImportColumn, kind: str, convention: str) -> ImportColumn:
+    def _typed_column(self, column: ImportColumn, kind: str, convention: str) -> ImportColumn:
         """Copy ``column`` with the type ``kind`` (text if empty), convention and null markers."""
         errors = self._null_marks & _FORMULA_ERRORS if self._given_nulls is None else set()
         nulls = self._null_marks - errors
+        # In a column of text, a mark such as "NA" may be a value. Only the marks of databases
+        # count.
         if self._given_nulls is None and not (
             kind or (self._native_types and not self._text_count)
         ):
@@ -388,7 +408,7 @@ class TypeGuess:
             else NATIVE
         )
 
-    def _type(self, of_texts: str) -> str:
+    def _common_type(self, of_texts: str) -> str:
         """Return the type that fits both text and native cells, or "" if each keeps its own."""
         native_types = self._native_types
         of_texts = of_texts if self._text_count else ""
@@ -416,12 +436,12 @@ class TypeGuess:
             ):
                 line, cell = self._first_mismatches[form]
                 return f"{name!r} stays text, because line {line} has {cell[:40]!r} there"
-            if re.fullmatch("[\uff0c-\uff19]+", str(self._first)):
-                return f"{name!r} stays text, because it has full-width digits: {self._first}"
-            if _AMOUNT.fullmatch(str(self._first)):
-                return f"{name!r} stays text, because its numbers have a unit: {self._first}"
-        if column.type == "long" and _DATE_NAME.search(name) and len(str(self._first)) == 5:
-            return f"{name!r} stays a number; if {self._first} is a day, format it as a date"
+            if re.fullmatch("[\uff0c-\uff19]+", str(self._first_value)):
+                return f"{name!r} stays text, because it has full-width digits: {self._first_value}"
+            if _AMOUNT.fullmatch(str(self._first_value)):
+                return f"{name!r} stays text, because its numbers have a unit: {self._first_value}"
+        if column.type == "long" and _DATE_NAME.search(name) and len(str(self._first_value)) == 5:
+            return f"{name!r} stays a number; if {self._first_value} is a day, format it as a date"
         if self._given_nulls is not None:
             return ""
         kept = self._null_marks - nulls - {""}

@@ -3,6 +3,9 @@
 A value that no number or date of a sheet can hold exactly becomes text: ISO 8601 for a time, and
 JSON for a list, a map or an entity. A cell of text is never a formula, whatever it begins with.
 A hidden sheet tells an import the type of each column that has only one.
+
+``write_workbook_rows`` is the entry point, and "the library" is XlsxWriter. A ``WireColumn`` is one
+column of a batch of result rows.
 """
 
 import tempfile
@@ -63,19 +66,21 @@ def write_workbook_rows(
             kind: book.add_format({"num_format": text}) for kind, text in _FORMATS.items()
         }
         formats[type(None)] = book.add_format()
+        # Row 0 is the header, so the last ``number`` is also the count of rows.
         for number, row in enumerate(chain([columns], rows)):
-            for place, value in enumerate(row):
+            for position, value in enumerate(row):
                 if number and value is not None:
-                    types[place].add(form_type(typed_form(value)))
-                if code := _write(sheet, number, place, value, formats):
+                    types[position].add(form_type(typed_form(value)))
+                if refusal := _write(sheet, number, position, value, formats):
                     raise FileProblem(
-                        f"row {number:,} of the column {columns[place]} does not fit: "
-                        f"{_REFUSALS[code]}. Export it as csv, jsonl or parquet"
+                        f"row {number:,} of the column {columns[position]} does not fit: "
+                        f"{_REFUSALS[refusal]}. Export it as csv, jsonl or parquet"
                     )
         (hidden := book.add_worksheet(TYPES_SHEET)).hide()
-        for place, (name, found) in enumerate(zip(columns, types, strict=True)):
-            for column, text in enumerate((name, *found) if len(found) == 1 else ()):
-                hidden.write_string(place, column, text)
+        for position, (name, column_types) in enumerate(zip(columns, types, strict=True)):
+            if len(column_types) == 1:
+                hidden.write_string(position, 0, name)
+                hidden.write_string(position, 1, min(column_types))
     return number
 
 

@@ -4,6 +4,10 @@ A cell of text is like a quoted cell of a CSV file: a column of text keeps it as
 
 A *series* is a set of sheets that form one table, such as one sheet for each month. A *padded*
 column has numbers whose format shows leading zeros, such as postal codes.
+
+``workbook_tables`` is the entry point. It reads the file with the library calamine, lets
+``workbook_cells.py`` correct some cells, and returns a ``Sheet`` for each sheet that has cells. A
+``Sheet`` is a ``Table`` (``table.py``), through which an import reads any file.
 """
 
 import re
@@ -68,6 +72,8 @@ class Sheet(Table):
         super().__init__(name, origin, [*names, *added], len(self._rows), [path])
         self.part = part
         header.describe(self)
+        # ``_with_padding`` are the columns with any ``Padded`` cell. Those without a fraction or a
+        # negative number hold codes, and are the ``padded_columns``.
         places = {n for _, row in self._rows for n, cell in enumerate(row) if type(cell) is Padded}
         self._with_padding = frozenset(self.header[place] for place in places)
         self.padded_columns = frozenset(
@@ -150,36 +156,44 @@ def workbook_tables(
 
     ``header_lines`` gives the lines that the user has named for a table with one of some names.
     """
-    sheets, unknown, hidden = _read(path)
-    types = {str(row[0]): row[-1] for _, row in sheets.pop(TYPES_SHEET, ()) if row[-1] in TYPES}
+    sheets, unknown, hidden = _read_workbook(path)
+    # A workbook that Rayft has exported has a hidden sheet with the name and type of each column.
+    exported_types = {
+        str(row[0]): row[-1] for _, row in sheets.pop(TYPES_SHEET, ()) if row[-1] in TYPES
+    }
     filled = {name: rows for name, rows in sheets.items() if rows}
     if not filled:
         reasons = "".join(f"; {one.value}" for one in set().union(*unknown.values()))
         raise FileProblem(f"{path} is empty: no sheet has cells{reasons}")
-    count = sum(not _REMARKS.fullmatch(name) for name in filled)
+    data_sheet_count = sum(not _REMARKS.fullmatch(name) for name in filled)
     of_empty_sheets = set().union(*(unknown[name] for name in sheets.keys() - filled.keys()))
     series = alike_names(name for name in filled if not _UNNAMED.fullmatch(name))
     tables: list[Table] = []
     for name, rows in filled.items():
-        own = table_name(path) if count == 1 and _UNNAMED.fullmatch(name) else name
+        # The only sheet, if it has a default name such as "Sheet1", is named after its file.
+        name_of_table = (
+            table_name(path) if data_sheet_count == 1 and _UNNAMED.fullmatch(name) else name
+        )
         added = partition_of(path) | ({SHEET_COLUMN: name} if name in series else {})
-        lines = header_lines(own) or header_lines(*series_names(path, name))
-        table = Sheet(own, name, path, rows, added, lines)
-        exported = {key: types[key] for key in table.header if key in types}
-        if 2 * len(exported) > len(types):  # a query's export, wherever its sheet has been moved
+        lines = header_lines(name_of_table) or header_lines(*series_names(path, name))
+        table = Sheet(name_of_table, name, path, rows, added, lines)
+        exported = {key: exported_types[key] for key in table.header if key in exported_types}
+        # A query's export, wherever its sheet has been moved.
+        if 2 * len(exported) > len(exported_types):
             table.is_typed_in = False
             table.exported_types = exported
         if name in hidden:
             table.is_hidden = True
             advice = hint(f"; {option('kind', f'{table.name}=skip')} leaves it out")
             table.notes.append(f"the sheet is hidden{advice}")
+        # The import asks before it goes on without the cells whose values are unknown.
         for kind in unknown[name] | of_empty_sheets:
             table.omissions[f"{path.stem}:{kind.name}"] = kind.value
         tables.append(table)
     return tables
 
 
-def _read(path: Path) -> tuple[dict[str, _Rows], dict[str, set[Unknown]], set[str]]:
+def _read_workbook(path: Path) -> tuple[dict[str, _Rows], dict[str, set[Unknown]], set[str]]:
     """Return the rows of each sheet, the kinds of its cells without a value, and hidden sheets."""
     sheets = {}
     unknown = {}
@@ -235,7 +249,7 @@ def _rows(book: Any, name: str, corrector: Corrector) -> tuple[_Rows, set[Unknow
             for row in cells[top + 1 : bottom + 1]:
                 if left < len(row) and any(cell != "" for cell in row):
                     row[left] = cells[top][left]
-    rows = ((number, list(map(_cell, row))) for number, row in enumerate(cells, 1))
+    rows = ((number, list(map(_import_cell, row))) for number, row in enumerate(cells, 1))
     return [(number, row) for number, row in rows if any(map(_is_filled, row))], unknown
 
 
@@ -243,7 +257,8 @@ def _is_filled(cell: Any) -> bool:
     return cell is not None and not (isinstance(cell, str) and cell.isspace())
 
 
-def _cell(value: Any) -> Any:
+def _import_cell(value: Any) -> Any:
+    """Convert calamine's value: an empty text becomes None, and a whole float an integer."""
     if isinstance(value, str):
         return Quoted(value) if value != value.strip() else value or None
     if isinstance(value, float) and value.is_integer() and abs(value) <= _EXACT_MAX:
