@@ -95,8 +95,10 @@ def encode(message: PeerMessage) -> bytes:
         body = _CHUNK.pack(*place, message.last, len(message.data))
         return b"".join((_HEADER.pack(1, *head), body, message.data))
     bodies = _BODIES[kind]
+    # The message's fields after term, sender and receiver.
     values = _FIELDS[kind](message)[3:]
     version = max(bodies)
+    # If the field that the newer version has added is unset, the older version suffices.
     if len(bodies) > 1 and not values[-1]:
         version = min(bodies)
         values = values[:-1]
@@ -142,14 +144,16 @@ def decode(data: bytes) -> PeerMessage:
         return _decode_chunk(head, data)
     if kind is None or version < min(_BODIES[kind]):
         raise CodecError(f"unknown message type {number}")
-    form = next(form for since, form in reversed(_BODIES[kind].items()) if since <= version)
+    body_layout = next(
+        body_layout for since, body_layout in reversed(_BODIES[kind].items()) if since <= version
+    )
     body = data[_HEADER.size :]
-    if len(body) != form.size:
+    if len(body) != body_layout.size:
         raise CodecError(
-            f"{kind.__name__} has {len(data)} bytes instead of {_HEADER.size + form.size}"
+            f"{kind.__name__} has {len(data)} bytes instead of {_HEADER.size + body_layout.size}"
         )
-    values = form.unpack(body)
-    if form.pack(*values) != body:  # ``Struct`` reads any byte but 0 as true
+    values = body_layout.unpack(body)
+    if body_layout.pack(*values) != body:  # ``Struct`` reads any byte but 0 as true
         raise CodecError(f"{kind.__name__} has a flag that is neither 0 nor 1")
     message: PeerMessage = kind(*head, *values)
     return message
@@ -159,6 +163,7 @@ _Head = tuple[int, int, int]
 
 
 def _leading(form: Struct, data: bytes, kind: type) -> tuple[Any, ...]:
+    """Unpack the fixed fields with which the body of an Append or a SnapshotChunk begins."""
     if len(data) < _HEADER.size + form.size:
         raise CodecError(f"{kind.__name__} ends after {len(data)} bytes, within its fixed fields")
     return form.unpack_from(data, _HEADER.size)

@@ -1,6 +1,9 @@
 """The configuration of a Raft core: its server's id, its timeouts, and its limits.
 
 Everything that can grow in the core has a limit here.
+
+The server builds one ``CoreConfig`` and passes it to ``RaftCore`` (``core.py``). An *Append* is
+Raft's AppendEntries, and a *Ready* is one batch of the core's output (``ready.py``).
 """
 
 from dataclasses import dataclass

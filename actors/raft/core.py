@@ -12,6 +12,9 @@ give the same effects, which makes simulation possible.
 ``step`` never fails for anything that a peer can send: impossible messages are dropped and counted.
 It raises ``AssertionError`` if the local server violates its contract, for example by confirming a
 write that was never requested, because going on would risk the data.
+
+The messages' handlers are in ``election.py``, ``follower.py`` and ``leader.py``, and the two tables
+at the end of this file say which one gets which message.
 """
 
 from collections.abc import Callable
@@ -163,10 +166,12 @@ class RaftCore:
         )
         if leadership is not None:
             leader.prepare(state, leadership)
+        # Collect what is new: entries to write, entries to apply, and changes of state.
         entries = log.take_unwritten()
         committed: tuple[Entry, ...] = ()
         if log.delivered_index < log.commit_index and state.installing is None:
             committed = log.take_committed(config.committed_bytes_max, config.unapplied_bytes_max)
+        # Unless work is left over, the next call can return None at once.
         if not has_more_steps and not (committed and log.delivered_index < log.commit_index):
             self._done_steps = self.steps
         hard_state_changed = (state.term, state.vote) != state.persistence.issued
@@ -184,6 +189,8 @@ class RaftCore:
         has_changes = soft_state_changed or membership_changed
         if not (has_writes or committed or has_changes or _has_outgoing(state)):
             return None
+        # Number the write that the server must confirm with ``Persisted``. Messages that wait for
+        # the disk also need a number while an earlier write is under way.
         hard_state = state.hard_state if hard_state_changed else state.persistence.issued
         sequence = 0
         if has_writes or (state.after_persist and state.persistence.busy):

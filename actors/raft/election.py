@@ -16,6 +16,12 @@ another.
 A server that has lost entries to damage may have acknowledged them. It records an upper bound on
 where its log ended, its *floor*, and votes for no candidate whose log ends below that, not even for
 itself. So it refuses every vote that it would have refused with its whole log.
+
+``State`` is the core's mutable state (``state.py``). A message in ``state.outbox`` is sent at once,
+and one in ``state.after_persist`` only when the pending disk writes are durable. The server reports
+the members' health in ``state.fitness``: a *hung* server answers but cannot store, and a *blocked*
+one has a network that passes only some messages. A *promise* is a follower's part of the leader's
+read lease: not to vote for a while (``lease.py``).
 """
 
 from rayft.actors.raft import follower, leader, lease
@@ -96,10 +102,11 @@ def campaign(state: State) -> None:
         state.reset_election_deadline()
         return
     if not _may_campaign(state) or _abstains(state):
+        # The leader 0 means that no leader is known. This also begins a new timeout.
         state.become_follower(state.term, 0)
         return
     if state.persistence.durable != state.hard_state:
-        # The election that this vote belongs to cannot have ended: its messages wait for the disk.
+        # The previous vote is not durable yet, so that election's messages have not even been sent.
         state.reset_election_deadline()
         return
     if lease.is_promised(state):
@@ -111,6 +118,7 @@ def campaign(state: State) -> None:
     if not state.config.pre_vote:
         _become_candidate(state)
         return
+    # Ask for pre-votes. A single voter wins at once.
     state.become_follower(state.term, 0)
     state.role = Role.PRE_CANDIDATE
     state.votes = {state.id: True}
@@ -241,6 +249,7 @@ def _is_electable(state: State, request: PreVoteRequest | VoteRequest) -> bool:
     """Whether a candidate has every entry that this server may have helped to commit."""
     index = request.last_index
     term = request.last_term
+    # A server without voters waits to join a cluster, and does not help to bootstrap another.
     if not index and not state.membership.voters:
         return False
     return state.log.is_up_to_date(index, term) and (term, index) >= state.floor

@@ -4,6 +4,11 @@ See sections 5.3 and 7 of the Raft paper.
 
 By the time these functions run, the message's term is this server's term, and the sender is its
 leader. Acknowledgements and rejections are sent only after pending writes are durable.
+
+``state.after_persist`` holds those replies, and ``state.outbox`` the ones that are sent at once.
+``state.drop()`` counts a message that no correct leader could have sent. A snapshot is first in
+``state.receiving``, while its chunks arrive, and then in ``state.installing``, while the server
+loads it. A ``SnapshotMark`` is the index and the term of a log position.
 """
 
 from rayft.actors.raft import lease
@@ -55,10 +60,11 @@ def handle_heartbeat(state: State, message: Heartbeat) -> None:
     """Follow the leader that sent a heartbeat, and adopt its commit index."""
     if not heard_leader(state, message.sender):
         return
-    limit = state.log.last_index
+    commit_max = state.log.last_index
+    # The log is about to be replaced, so the commit index must stay below the snapshot.
     if state.installing is not None:
-        limit = min(limit, state.installing.mark.index - 1)
-    if message.commit > limit:
+        commit_max = min(commit_max, state.installing.mark.index - 1)
+    if message.commit > commit_max:
         # The commit index is beyond this log, so the leader assumes an acknowledgement that this
         # server never gave or has lost. Ignore the index, and count the message as invalid.
         state.drop()
@@ -84,25 +90,27 @@ def handle_append(state: State, message: Append) -> None:
     entries = message.entries
     if previous_index < log.commit_index:
         # Committed entries match the leader's, so skip them.
-        known = log.commit_index - previous_index
-        if len(entries) >= known and entries[known - 1].term != log.term_at(log.commit_index):
+        committed_count = log.commit_index - previous_index
+        if len(entries) >= committed_count and entries[committed_count - 1].term != log.term_at(
+            log.commit_index
+        ):
             state.drop()
             return
-        if len(entries) <= known:
+        if len(entries) <= committed_count:
             _reply_success(state, log.commit_index)
             return
-        entries = entries[known:]
+        entries = entries[committed_count:]
         previous_index = log.commit_index
         previous_term = log.term_at(log.commit_index)
     if log.term_at(previous_index) != previous_term:
         _reply_refusal(state, previous_index, previous_term)
         return
-    last_new = previous_index + len(entries)
+    last_sent_index = previous_index + len(entries)
     if not _store(state, entries):
         state.drop()
         return
-    log.commit_to(min(message.commit, last_new))
-    _reply_success(state, last_new)
+    log.commit_to(min(message.commit, last_sent_index))
+    _reply_success(state, last_sent_index)
 
 
 def _store(state: State, entries: tuple[Entry, ...]) -> bool:
@@ -111,16 +119,16 @@ def _store(state: State, entries: tuple[Entry, ...]) -> bool:
     Returns False, and changes nothing, if that would remove a committed entry.
     """
     log = state.log
-    fresh = _first_missing(log, entries)
-    if fresh == len(entries):
+    first_new = _first_missing(log, entries)
+    if first_new == len(entries):
         return True
-    index = entries[fresh].index
+    index = entries[first_new].index
     if index <= log.last_index:
         if index <= log.commit_index:
             return False
         log.truncate(index)
         state.persistence.truncated(index)
-    log.append(entries[fresh:] if fresh else entries)
+    log.append(entries[first_new:] if first_new else entries)
     return True
 
 

@@ -14,6 +14,11 @@ needs no time-out for that.
 
 A leader that has been voted out of the membership leaves: it steps down as soon as it has told
 its successor, and at the end of the time-out in any case.
+
+*Handover* is this package's word for a leadership transfer. ``handle_transfer`` or ``leave`` begins
+one. ``leader.py`` then calls ``proceed`` for each batch of output, ``expire`` at each tick, and
+``repeat`` at each heartbeat. A *token* is the caller's id for its request, and is None if the
+leader leaves of its own accord.
 """
 
 from rayft.actors.raft import lease

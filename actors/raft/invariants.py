@@ -65,8 +65,8 @@ def _check_entries(log: RaftLog) -> None:
             term = entry.term
             runs.append((index, term))
     assert term == log.last_term, f"last term {log.last_term}, last entry's {term}"
-    kept = list(zip(log._run_starts, log._run_terms, strict=True))
-    assert kept == runs, f"runs of terms {kept}, in the entries {runs}"
+    recorded_runs = list(zip(log._run_starts, log._run_terms, strict=True))
+    assert recorded_runs == runs, f"runs of terms {recorded_runs}, in the entries {runs}"
     _check_configurations(log)
 
 

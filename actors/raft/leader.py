@@ -7,6 +7,9 @@ for each follower, and each Append carries the newest commit index.
 A ``Ready`` is one batch of the core's output (``ready.py``). A *round* is one heartbeat to every
 follower, and its *context* is the number that the replies repeat. A *stream* is a run of proposals
 that said ``more_follows``; during one, a new commit index may wait for the next Append.
+
+A follower's ``Progress`` says how far its log matches and what is in flight (``progress.py``). A
+*nudge* is an empty Append that shows whether the Appends in flight were lost.
 """
 
 from collections.abc import Callable
@@ -101,6 +104,8 @@ def tick(state: State, leadership: Leadership) -> None:
     if state.leadership is None:
         return
     if 0 < leadership.commit_deadline_ms <= now_ms:
+        # No Append has come in time to carry the commit index. Ending the stream at that index
+        # makes ``prepare`` send it in a heartbeat.
         leadership.commit_deadline_ms = 0
         leadership.stream_start = max(leadership.stream_start, state.log.commit_index)
     if now_ms < leadership.heartbeat_deadline_ms:
@@ -188,6 +193,7 @@ def handle_propose(state: State, message: Propose) -> None:
     assert log.configuration is before, "a membership is changed by ChangeMembership"
     if message.more_follows:
         leadership = state.leadership
+        # The previous entry was not part of a stream, so a new stream begins here.
         if leadership.stream_end != first - 1:
             leadership.stream_start = first - 1
         leadership.stream_end = log.last_index
@@ -231,8 +237,8 @@ def handle_append_reply(state: State, message: AppendReply) -> None:
         state.drop()
         return
     if not message.success:
-        place = log.find_conflict_by_term(message.hint_index, message.hint_term)
-        progress.refuse(message.index, place.index)
+        possible_match = log.find_conflict_by_term(message.hint_index, message.hint_term)
+        progress.refuse(message.index, possible_match.index)
         return
     has_advanced = progress.acknowledge(message.index, state.now_ms)
     if progress.state is ProgressState.PROBE:
@@ -326,6 +332,7 @@ def _is_confirmed_by(state: State, leadership: Leadership, witness: int) -> bool
     return (
         witness != 0
         and state.log.commit_index >= leadership.term_start
+        # The leader and that follower count as 1, and all other voters as 0.
         and _quorum_value(state, leadership, 1, lambda progress: progress.peer == witness) == 1
     )
 
@@ -362,6 +369,7 @@ def prepare(state: State, leadership: Leadership) -> None:
     if state.leadership is None:
         return
     if leadership.recount:
+        # The membership has changed, so another set of servers may be a majority.
         leadership.recount = False
         advance_commit(state)
         _confirm_reads(state, leadership)
@@ -370,6 +378,7 @@ def prepare(state: State, leadership: Leadership) -> None:
     slices: dict[int, tuple[Entry, ...]] = {}
     log = state.log
     lacking_commit: list[Progress] = []
+    # Send entries, a probe or a snapshot, as each follower's state requires.
     for progress in leadership.progress.values():
         if progress.state is _REPLICATE and (
             progress.next_index <= log.last_index or progress.nudge
@@ -395,8 +404,10 @@ def _send_commit(state: State, leadership: Leadership, lacking_commit: list[Prog
     may_wait = leadership.stream_end == state.log.last_index
     leadership.commit_deadline_ms = 0
     for progress in lacking_commit:
-        needed = max(leadership.stream_start, progress.commit_wanted)
-        if may_wait and progress.commit_sent >= needed:
+        # The follower is told at once of commits from before the stream, and of those that its
+        # reads wait for.
+        urgent_index = max(leadership.stream_start, progress.commit_wanted)
+        if may_wait and progress.commit_sent >= urgent_index:
             leadership.commit_deadline_ms = deadline_ms
         else:
             _send_heartbeat(state, progress, 0, answer=False)

@@ -64,8 +64,8 @@ class RaftLog:
         mark = restored.snapshot
         self._bootstrap = bootstrap
         self._entries: list[Entry] = []
-        self._ends: list[int] = []
-        self._base_offset = 0
+        self._ends: list[int] = []  # for each entry, the total bytes of the log up to its end
+        self._base_offset = 0  # that total at ``base_index``
         self._begin_at(mark, restored.membership)
         index, term = mark
         for entry in restored.entries:
@@ -84,6 +84,7 @@ class RaftLog:
         self.commit_to(min(restored.committed, self.last_index))
 
     def _begin_at(self, mark: SnapshotMark, membership: Membership | None) -> None:
+        """Set all positions to ``mark``, the last entry of a snapshot, for an empty log."""
         if membership is None:
             self._configure([Configuration(0, self._bootstrap)])
         else:
@@ -91,7 +92,9 @@ class RaftLog:
         self.snapshot = mark
         self.base_index, self.base_term = mark
         self.last_index, self.last_term = mark
-        self._run_starts, self._run_terms = [mark.index], [mark.term]
+        # A *run* is a sequence of entries of one term. These are each run's first index and term.
+        self._run_starts = [mark.index]
+        self._run_terms = [mark.term]
         self.commit_index = self.delivered_index = self.applied_index = mark.index
         self.written_index = self.persisted_index = mark.index
 
@@ -119,6 +122,8 @@ class RaftLog:
     def find_entry(self, index: int) -> Entry | None:
         """The entry at ``index``, or None if the log lacks it. Any thread may call this."""
         position = index - self.base_index - 1
+        # A slice cannot raise if another thread compacts the log meanwhile, and the check of the
+        # index then detects a wrong entry.
         found = self._entries[position : position + 1]
         return found[0] if found and found[0].index == index else None
 
@@ -148,6 +153,7 @@ class RaftLog:
         return self._offset(self.last_index) - self._base_offset
 
     def _offset(self, index: int) -> int:
+        """The total bytes of the log up to and including the entry at ``index``."""
         position = index - self.base_index
         return self._ends[position - 1] if position > 0 else self._base_offset
 
@@ -200,13 +206,13 @@ class RaftLog:
         if not entries:
             return
         assert entries[0].index == self.last_index + 1, entries[0].index
-        news = [
+        new_configurations = [
             Configuration(entry.index, Membership.decode(entry.data))
             for entry in entries
             if entry.kind == _CONFIG
         ]
-        if news:
-            self._configure(self._configurations + news)
+        if new_configurations:
+            self._configure(self._configurations + new_configurations)
         total = self._offset(self.last_index)
         ends = self._ends
         last_term = self.last_term
@@ -292,6 +298,7 @@ class RaftLog:
         self._compact(min(keep_from, mark.index + 1) - 1)
 
     def _compact(self, index: int) -> None:
+        """Drop the entries up to and including ``index``, which becomes ``base_index``."""
         if index <= self.base_index:
             return
         term = self.term_at(index)

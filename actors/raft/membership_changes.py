@@ -12,6 +12,10 @@ membership and is in force as soon as it is appended. What makes that safe:
 What makes it useful: a new server begins without a vote and gets one when it has caught up; no
 change is begun after which too few live voters would be left to commit it; and everything that a
 leader does by itself (``drive``) follows from the log, so the next leader carries it on.
+
+``handle_change`` handles a request. The helper functions return either the new ``Membership`` or a
+``RefusalReason``. A JOINING member is a learner that becomes a voter once it has caught up, and may
+then *replace* another member. A *witness* votes, but has no state machine.
 """
 
 from collections.abc import Iterable
@@ -50,7 +54,7 @@ def handle_change(state: State, message: ChangeMembership) -> None:
     if leadership is None:
         state.refused.append(ProposalRefused(message.token, RefusalReason.NOT_LEADER))
         return
-    changed = _gate(state, leadership) or _changed(state, leadership, message.change)
+    changed = _reason_to_wait(state, leadership) or _after_change(state, leadership, message.change)
     if isinstance(changed, RefusalReason):
         state.refused.append(ProposalRefused(message.token, changed))
         return
@@ -58,7 +62,7 @@ def handle_change(state: State, message: ChangeMembership) -> None:
     state.proposed.append(Proposed(message.token, state.term, index, index))
 
 
-def _gate(state: State, leadership: Leadership) -> RefusalReason | None:
+def _reason_to_wait(state: State, leadership: Leadership) -> RefusalReason | None:
     """The reason why no membership change may begin now, if there is one."""
     log = state.log
     if leadership.handover is not None:
@@ -74,27 +78,28 @@ def _gate(state: State, leadership: Leadership) -> RefusalReason | None:
 
 
 def _append(state: State, leadership: Leadership, membership: Membership) -> int:
+    """Append a CONFIG entry, which takes effect at once, and return its index."""
     index = state.log.last_index + 1
     state.log.append((Entry(index, state.term, EntryKind.CONFIG, membership.encode()),))
     sync_members(state, leadership)
     return index
 
 
-def _changed(
+def _after_change(
     state: State, leadership: Leadership, change: MembershipChange
 ) -> Membership | RefusalReason:
     """Return the membership after a requested change, or the reason to refuse it."""
     membership = state.membership
     if isinstance(change, AddMember):
-        return _added(membership, change)
+        return _after_adding(membership, change)
     member = membership.get(change.server_id)
     if member is None:
         return RefusalReason.UNKNOWN_MEMBER
     match change:
         case RemoveMember():
-            return _removed(state, leadership, member)
+            return _after_removing(state, leadership, member)
         case SetRole():
-            return _in_role(state, leadership, member, change.role)
+            return _after_role_change(state, leadership, member, change.role)
         case SetAddress():
             if not _is_address(change.address):
                 return RefusalReason.IMPOSSIBLE
@@ -105,7 +110,7 @@ def _is_address(address: str) -> bool:
     return len(address.encode(errors="replace")) <= ADDRESS_BYTES_MAX and address.isprintable()
 
 
-def _added(membership: Membership, change: AddMember) -> Membership | RefusalReason:
+def _after_adding(membership: Membership, change: AddMember) -> Membership | RefusalReason:
     lowest_id = 1 if change.any_id else membership.last_used_id + 1
     if change.server_id < lowest_id or change.server_id in membership.ids:
         return RefusalReason.ID_USED
@@ -128,7 +133,7 @@ def _added(membership: Membership, change: AddMember) -> Membership | RefusalRea
         change.server_id, change.role, change.address, change.replaces, change.witness
     )
     changed = membership.with_added(member)
-    if not _have_state(changed, _voters_to_be(changed)):
+    if not _any_has_state(changed, _voters_to_be(changed)):
         return RefusalReason.LAST_VOTER
     return RefusalReason.TOO_MANY if len(_voters_to_be(changed)) > VOTERS_MAX else changed
 
@@ -139,33 +144,33 @@ def _voters_to_be(membership: Membership) -> set[int]:
     return wanted - {m.replaces for m in membership.members}
 
 
-def _have_state(membership: Membership, servers: Iterable[int]) -> bool:
+def _any_has_state(membership: Membership, servers: Iterable[int]) -> bool:
     """Whether any of the servers holds the state, that is, is not a witness."""
     return bool(set(servers) - set(membership.witnesses))
 
 
-def _removed(
+def _after_removing(
     state: State, leadership: Leadership, member: MemberEntry
 ) -> Membership | RefusalReason:
     changed = state.membership.with_removed(member.server_id)
     if member.role is not MemberRole.VOTER:
         return changed
-    return _if_votable(state, leadership, changed)
+    return _if_able_to_commit(state, leadership, changed)
 
 
-def _if_votable(
+def _if_able_to_commit(
     state: State, leadership: Leadership, changed: Membership
 ) -> Membership | RefusalReason:
     """Return ``changed`` if its live voters could commit, or else the reason to refuse it."""
-    if not _have_state(changed, changed.voters):
+    if not _any_has_state(changed, changed.voters):
         return RefusalReason.LAST_VOTER
     live = [voter for voter in changed.voters if is_live(state, leadership, voter)]
-    if len(live) < majority(len(changed.voters)) or not _have_state(changed, live):
+    if len(live) < majority(len(changed.voters)) or not _any_has_state(changed, live):
         return RefusalReason.NO_MAJORITY
     return changed
 
 
-def _in_role(
+def _after_role_change(
     state: State, leadership: Leadership, member: MemberEntry, role: MemberRole
 ) -> Membership | RefusalReason:
     """Return the membership in which ``member`` has ``role``, or the reason to refuse it."""
@@ -175,15 +180,15 @@ def _in_role(
     if member.witness and role is not MemberRole.VOTER:
         return RefusalReason.WITNESS
     if role is MemberRole.VOTER:
-        return _promoted(state, leadership, member)
+        return _after_promoting(state, leadership, member)
     if member.role is MemberRole.VOTER:
         if role is MemberRole.JOINING:
             return RefusalReason.IMPOSSIBLE
-        return _if_votable(state, leadership, changed)
+        return _if_able_to_commit(state, leadership, changed)
     return RefusalReason.TOO_MANY if len(_voters_to_be(changed)) > VOTERS_MAX else changed
 
 
-def _promoted(
+def _after_promoting(
     state: State, leadership: Leadership, member: MemberEntry
 ) -> Membership | RefusalReason:
     changed = state.membership.with_role(member.server_id, MemberRole.VOTER)
@@ -192,7 +197,7 @@ def _promoted(
         return RefusalReason.TOO_MANY
     if not _has_caught_up(state, leadership.progress[member.server_id]):
         return RefusalReason.NOT_CAUGHT_UP
-    return _if_votable(state, leadership, changed)
+    return _if_able_to_commit(state, leadership, changed)
 
 
 # The leader's view of the members
@@ -289,13 +294,13 @@ def drive(state: State, leadership: Leadership) -> None:
     if not leadership.has_membership_work or log.commit_index < leadership.term_start:
         return
     for member in configuration.membership.members:
-        changed = _errand(state, leadership, member)
+        changed = _next_step_for(state, leadership, member)
         if isinstance(changed, Membership):
             _append(state, leadership, changed)
             return
 
 
-def _errand(
+def _next_step_for(
     state: State, leadership: Leadership, member: MemberEntry
 ) -> Membership | RefusalReason | None:
     """The next membership step for one member, if any, or the reason why it must wait.
@@ -306,7 +311,7 @@ def _errand(
     """
     replaced = state.membership.get(member.replaces) if member.replaces else None
     if member.role is MemberRole.VOTER:
-        return _removed(state, leadership, replaced) if replaced is not None else None
+        return _after_removing(state, leadership, replaced) if replaced is not None else None
     if member.role is not MemberRole.JOINING:
         return None
     if (
@@ -316,5 +321,5 @@ def _errand(
         and _is_lost(state, leadership.progress[replaced.server_id])
         and _has_caught_up(state, leadership.progress[member.server_id])
     ):
-        return _removed(state, leadership, replaced)
-    return _promoted(state, leadership, member)
+        return _after_removing(state, leadership, replaced)
+    return _after_promoting(state, leadership, member)

@@ -6,6 +6,9 @@
       +---- SNAPSHOT <----+               needed entries are compacted
 
 ``match_index`` is durable at the follower, so it survives everything within one leadership.
+
+``leader.py`` keeps one ``Progress`` for each follower. It corresponds to ``nextIndex`` and
+``matchIndex`` of the Raft paper, and to etcd's type of the same name.
 """
 
 from rayft.actors.raft.config import CoreConfig
@@ -29,7 +32,7 @@ class Transfer:
         self.is_reading = False
         # When to give up waiting for the follower or the disk; 0 if nothing is awaited.
         self.deadline_ms = 0
-        self.patience_ms = config.snapshot_retry_ms
+        self.patience_ms = config.snapshot_retry_ms  # how long the next wait may take
         # When the follower last reported a new offset; 0 before that.
         self.advanced_ms = 0
         # Replies up to this offset may answer chunks that were given up, and so indicate no loss.
@@ -47,8 +50,8 @@ class Progress:
     def __init__(self, peer: int, next_index: int, now_ms: int, config: CoreConfig) -> None:
         self._config = config
         self.peer = peer
-        self.match_index = 0
-        self.next_index = next_index
+        self.match_index = 0  # the last index that is known to match the leader's log
+        self.next_index = next_index  # the first index of the next Append
         self.state = ProgressState.PROBE
         # In PROBE: whether a probe is in flight. Only one is sent at a time.
         self.probe_sent = False
@@ -66,11 +69,11 @@ class Progress:
         # Until when the leader relies on this follower's promise to vote for no other server.
         self.lease_until_ms = 0
         self.round_trip = RoundTrip()
-        self.heard_ms = now_ms
+        self.heard_ms = now_ms  # when the follower last answered
         # When the follower's host last reported it as stalled but alive. Only CheckQuorum counts
         # that as contact.
         self.proxy_heartbeat_ms = 0
-        self.appended_ms = now_ms
+        self.appended_ms = now_ms  # when the last Append was sent to it
         self.transfer: Transfer | None = None
 
     @property
@@ -153,6 +156,8 @@ class Progress:
 
         A follower that refuses what it has acknowledged has lost its disk. It stays in PROBE and is
         not counted again: it must be replaced by a server with a new id.
+
+        ``next_probe`` is the last index at which the two logs may still match.
         """
         if rejected_index <= self.match_index:
             return False

@@ -7,6 +7,9 @@ started, and every read in it may be served at the batch's index.
 
 Contexts only grow, for as long as the core lives; one is never given to a second batch. Since
 an answer to a later context proves an earlier one too, a lost heartbeat costs no bookkeeping.
+
+A *token* is the caller's id of one read. ``leader.py`` calls ``add``, ``start_batch`` and
+``confirm``.
 """
 
 from collections import deque
@@ -20,10 +23,10 @@ class ReadQueue:
     __slots__ = ("_batches", "_fresh", "pending")
 
     def __init__(self) -> None:
-        self._fresh: list[int] = []
+        self._fresh: list[int] = []  # the tokens of the reads that are in no batch yet
         # Each batch is (context, read index, the tokens of its reads). The oldest comes first.
         self._batches: deque[tuple[int, int, list[int]]] = deque()
-        self.pending = 0
+        self.pending = 0  # the number of all waiting reads
 
     @property
     def has_fresh(self) -> bool:

@@ -91,6 +91,8 @@ class RoundTrip:
             self.smoothed_ms = self._period_min_ms = sample_ms
         self._latest.append(sample_ms)
         self.smoothed_ms += _GAIN * (sample_ms - self.smoothed_ms)
+        # A new period begins. From now on, the minimum covers it and the period that has just
+        # ended.
         if now_ms >= self._period_end_ms:
             self._period_end_ms = now_ms + _PERIOD_MS
             self.min_ms = self._period_min_ms

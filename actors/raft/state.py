@@ -140,8 +140,10 @@ class State:
         self.now_ms = now_ms
         self.id = config.server_id
         self.log = RaftLog(restored, Membership.of_voters(config.voters))
+        # this server votes for no log that ends below it (``election.py``)
         self.floor = restored.floor
         self.fitness = Fitness()
+        # the membership that the last Ready has reported
         self.membership_given = self.log.membership
         self.removed = False
         self._applied_configuration: Configuration | None = None
@@ -155,7 +157,7 @@ class State:
                 f"the stored term {self.term} is below the last entry's term "
                 f"{self.log.last_term}: the stored state is damaged"
             )
-        self.leader = 0
+        self.leader = 0  # the id of this term's leader; 0 if it is unknown
         self.leader_heard_ms = now_ms
         # Whether this server has let other candidates go first since the leader was lost.
         self.has_deferred_campaign = False
@@ -165,15 +167,17 @@ class State:
         # leader or a new term appears first.
         hurries = config.hurries_at_start and config.pre_vote and not self.is_witness
         self.hurried_until_ms = now_ms + config.election_timeout_max_ms if hurries else 0
-        self.votes: dict[int, bool] = {}
+        self.votes: dict[int, bool] = {}  # the answers in this server's election, by voter
         self.leadership: Leadership | None = None
-        self.context_counter = 0
-        self.receiving: Receiving | None = None
-        self.installing: Receiving | None = None
-        self.dropped = 0
+        self.context_counter = 0  # the number of the last heartbeat round, over all terms
+        self.receiving: Receiving | None = None  # a snapshot whose chunks are arriving
+        self.installing: Receiving | None = None  # a complete snapshot that the server is loading
+        self.dropped = 0  # the number of impossible messages
         self.record_removal()
-        self.soft_state_given = self.soft_state
+        self.soft_state_given = self.soft_state  # what the last Ready has reported
         self.election_deadline_ms = 0
+        # The output for the next Ready. ``outbox`` is sent at once, and ``after_persist`` only when
+        # the pending disk writes are durable.
         self.outbox: list[PeerMessage] = []
         self.after_persist: list[PeerMessage] = []
         self.log_reset: SnapshotMark | None = None
@@ -184,6 +188,7 @@ class State:
         self.snapshot_chunks: list[SnapshotChunk] = []
         self.snapshot_requests: list[SnapshotWanted] = []
         self.reset_election_deadline()
+        # A server that is the whole cluster campaigns at once.
         if config.alone and not self.other_voters:
             self.promised_until_ms = self.election_deadline_ms = now_ms
 

@@ -11,6 +11,11 @@ it. The chunks in flight are given up, and read again, if a reply shows a gap or
 
 A snapshot superseded during the transfer is finished if the server still has it, and the follower
 need not begin anew; else the newest one begins at offset 0.
+
+``leader.py`` calls ``proceed`` and ``expire``. The core has no disk, so ``proceed`` asks the server
+for a chunk (``SnapshotWanted``), which arrives in ``handle_chunk_read``. ``handle_snapshot_reply``
+takes the follower's answers. A ``Transfer`` (``progress.py``) holds the state. Its *mark* is the
+index and term of the snapshot, and its *patience* is the current timeout for a reply.
 """
 
 from rayft.actors.raft.messages import SnapshotChunk, SnapshotChunkRead, SnapshotReply
@@ -37,6 +42,7 @@ def proceed(state: State, progress: Progress) -> None:
     if transfer.is_reading or progress.is_silent(state.now_ms, config):
         return
     if transfer.complete:
+        # The follower is installing the snapshot. Poll it with an empty chunk now and then.
         if not transfer.deadline_ms:
             transfer.deadline_ms = state.now_ms + config.snapshot_retry_ms
             _send_chunk(state, progress, transfer, b"", last=True)
@@ -65,7 +71,7 @@ def expire(state: State, progress: Progress) -> None:
     if transfer.window.inflight:
         # The link may only be thin, and copies of the chunks would then slow it down further.
         _set_patience(state, transfer, 2 * transfer.patience_ms)
-    _go_back(transfer)
+    _rewind(transfer)
 
 
 def _set_patience(state: State, transfer: Transfer, wanted_ms: int) -> None:
@@ -73,7 +79,7 @@ def _set_patience(state: State, transfer: Transfer, wanted_ms: int) -> None:
     transfer.patience_ms = min(max(wanted_ms, retry_ms), _PATIENCE_MAX * retry_ms)
 
 
-def _go_back(transfer: Transfer) -> None:
+def _rewind(transfer: Transfer) -> None:
     """Give up the chunks in flight, and go on at the follower's offset."""
     if transfer.window.inflight:
         transfer.recovery_offset = max(transfer.recovery_offset, transfer.next_offset)
@@ -83,7 +89,7 @@ def _go_back(transfer: Transfer) -> None:
     transfer.deadline_ms = 0
 
 
-def _transfer(state: State, peer: int) -> tuple[Progress, Transfer] | None:
+def _transfer_to(state: State, peer: int) -> tuple[Progress, Transfer] | None:
     """Return a follower's progress and snapshot transfer; None if no transfer is under way."""
     if state.leadership is None:
         return None
@@ -115,7 +121,7 @@ def _send_chunk(
 
 def handle_chunk_read(state: State, message: SnapshotChunkRead) -> None:
     """Send a snapshot chunk that was read from disk, if it is the one the follower needs next."""
-    found = _transfer(state, message.peer)
+    found = _transfer_to(state, message.peer)
     if found is None:
         return
     progress, transfer = found
@@ -123,6 +129,7 @@ def handle_chunk_read(state: State, message: SnapshotChunkRead) -> None:
     if mark != transfer.mark:
         if mark < transfer.mark:
             return
+        # The server no longer has the snapshot, and has read from a newer one.
         transfer = progress.transfer = Transfer(mark, state.config)
     if message.offset != transfer.next_offset:
         return  # the read was given up
@@ -142,7 +149,7 @@ def handle_snapshot_reply(state: State, message: SnapshotReply) -> None:
     """Continue at the offset that the follower reports. Any reply shows that it is alive."""
     if state.leadership is not None:
         state.leadership.progress[message.sender].heard_ms = state.now_ms
-    found = _transfer(state, message.sender)
+    found = _transfer_to(state, message.sender)
     if found is None:
         return
     progress, transfer = found
@@ -155,7 +162,7 @@ def handle_snapshot_reply(state: State, message: SnapshotReply) -> None:
         # The reply is an old one, or the follower is not ready, or a chunk has arrived before its
         # predecessor. Only the last is a reason to send again (RFC 6582).
         if len(transfer.window.inflight) > 1 and message.offset > transfer.recovery_offset:
-            _go_back(transfer)
+            _rewind(transfer)
         return
     if message.offset == 0 and transfer.mark < state.log.snapshot:
         # Restart with the newer snapshot, since the follower may have rejected the old one.
@@ -177,6 +184,6 @@ def _advance(state: State, progress: Progress, transfer: Transfer, offset: int) 
         is_waiting = window.inflight or transfer.is_reading
         transfer.deadline_ms = now_ms + transfer.patience_ms if is_waiting else 0
     else:  # no chunk in flight begins there, so the follower will refuse them all
-        _go_back(transfer)
+        _rewind(transfer)
     if transfer.complete:
         transfer.deadline_ms = now_ms + state.config.snapshot_retry_ms

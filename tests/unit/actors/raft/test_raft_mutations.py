@@ -200,8 +200,8 @@ def forget_vote(patch: Patch) -> None:
 
 
 def _without(reason: RefusalReason) -> Callable[..., RefusalReason | None]:
-    """``membership_changes._gate`` that does not know this reason."""
-    original = membership_changes._gate
+    """``membership_changes._reason_to_wait`` that does not know this reason."""
+    original = membership_changes._reason_to_wait
 
     def gate(state: State, leadership: Leadership) -> RefusalReason | None:
         found = original(state, leadership)
@@ -211,11 +211,11 @@ def _without(reason: RefusalReason) -> Callable[..., RefusalReason | None]:
 
 
 def change_before_own_commit(patch: Patch) -> None:
-    patch.setattr(membership_changes, "_gate", _without(RefusalReason.NOT_READY))
+    patch.setattr(membership_changes, "_reason_to_wait", _without(RefusalReason.NOT_READY))
 
 
 def two_changes_in_flight(patch: Patch) -> None:
-    patch.setattr(membership_changes, "_gate", _without(RefusalReason.CHANGE_IN_PROGRESS))
+    patch.setattr(membership_changes, "_reason_to_wait", _without(RefusalReason.CHANGE_IN_PROGRESS))
 
 
 def _reach(patch: Patch, voters: Callable[[State], Iterable[int]]) -> None:
@@ -274,14 +274,14 @@ def vote_before_catching_up(patch: Patch) -> None:
 
 
 def ids_used_again(patch: Patch) -> None:
-    original = membership_changes._added
+    original = membership_changes._after_adding
 
     def added(membership: Membership, change: AddMember) -> Any:
         if membership.get(change.server_id) is None:
             membership = replace(membership, last_used_id=change.server_id - 1)
         return original(membership, change)
 
-    patch.setattr(membership_changes, "_added", added)
+    patch.setattr(membership_changes, "_after_adding", added)
     patch.setattr("harness_members.Membership.validate", lambda self: None)
     patch.setattr(
         "harness_members.Membership.with_added",
@@ -297,7 +297,7 @@ def removed_leader_stays(patch: Patch) -> None:
 
 
 def membership_work_is_forgotten(patch: Patch) -> None:
-    patch.setattr(membership_changes, "_errand", lambda state, leadership, member: None)
+    patch.setattr(membership_changes, "_next_step_for", lambda state, leadership, member: None)
 
 
 MUTATIONS: list[Callable[[Patch], None]] = [
