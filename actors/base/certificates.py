@@ -2,6 +2,10 @@
 
 After a reload, open connections keep their old context. If the new files are unusable (partly
 written, expired, or with a mismatched key), the old certificate stays in use.
+
+``bolt_certificate`` loads the certificate that a gateway shows its clients, and
+``host_certificate`` the one for connections between hosts. Both return a ``CertificateFiles``,
+whose owner calls ``refresh`` now and then, and takes ``loaded`` for each new connection.
 """
 
 import hashlib
@@ -45,7 +49,7 @@ class Validity(NamedTuple):
         return self.expires - now < self.notice_seconds
 
     def expiry_text(self, now: float) -> str:
-        return f"{'expired' if self.expires < now else 'expires'} on {_shown(self.expires)}"
+        return f"{'expired' if self.expires < now else 'expires'} on {_utc_text(self.expires)}"
 
 
 class BoltCertificate(NamedTuple):
@@ -59,8 +63,8 @@ class BoltCertificate(NamedTuple):
 class HostCertificate(NamedTuple):
     """A host's certificate for both ends of connections, with the authorities that it trusts."""
 
-    listening: ssl.SSLContext
-    dialing: ssl.SSLContext
+    listening: ssl.SSLContext  # for accepted connections
+    dialing: ssl.SSLContext  # for the connections that this host opens
     validity: Validity
     authority: Validity  # of the issuer that expires first
     trusted: str  # a digest of the trusted certificates
@@ -96,8 +100,8 @@ class CertificateFiles[Loaded]:
         self._load = load
         self._needs_restart = needs_restart
         self._lock = threading.Lock()
-        self._seen = self._signature()
-        self._tried = self._seen
+        self._current_signature = self._signature()
+        self._tried_signature = self._current_signature
         self._retry_at = 0.0
         self.loaded = load()  # for new connections
         self.newest = self.loaded  # for the next start
@@ -106,15 +110,17 @@ class CertificateFiles[Loaded]:
     def refresh(self, *, at_once: bool = False) -> None:
         """Reload changed files, either ``at_once`` or if they were stable since the last call."""
         with self._lock:
-            before = self._seen
-            self._seen = self._signature()
-            if self._seen != before and not at_once:
+            before = self._current_signature
+            self._current_signature = self._signature()
+            if self._current_signature != before and not at_once:
                 return
-            if self._seen != self._tried or (self.problem and time.monotonic() > self._retry_at):
+            if self._current_signature != self._tried_signature or (
+                self.problem and time.monotonic() > self._retry_at
+            ):
                 self._reload()
 
     def _reload(self) -> None:
-        self._tried = self._seen
+        self._tried_signature = self._current_signature
         self._retry_at = time.monotonic() + RETRY_SECONDS
         try:
             self.newest = self._load()
@@ -166,8 +172,9 @@ def _load_for_bolt(certificate: _File, key: _File) -> BoltCertificate:
     from cryptography.hazmat.primitives.serialization import Encoding
 
     chain = _current_chain(certificate)
+    # ``Validity`` sorts by expiry, so this is the certificate of the chain that expires first.
     validity = min([_validity(chain[0]), *_issuers(chain[0], chain)])
-    context = _context(ssl.PROTOCOL_TLS_SERVER, certificate, key)
+    context = _tls_context(ssl.PROTOCOL_TLS_SERVER, certificate, key)
     return BoltCertificate(context, validity, chain[0].public_bytes(Encoding.DER))
 
 
@@ -176,8 +183,8 @@ def _load_for_host(
 ) -> HostCertificate:
     chain = _current_chain(certificate)
     trusted = _certificates(authority)
-    listening = _context(ssl.PROTOCOL_TLS_SERVER, certificate, key)
-    dialing = _context(ssl.PROTOCOL_TLS_CLIENT, certificate, key)
+    listening = _tls_context(ssl.PROTOCOL_TLS_SERVER, certificate, key)
+    dialing = _tls_context(ssl.PROTOCOL_TLS_CLIENT, certificate, key)
     try:
         for context in (listening, dialing):
             context.verify_mode = ssl.CERT_REQUIRED
@@ -213,18 +220,19 @@ def _valid_subject(
 
 def _connect_to_itself(listening: ssl.SSLContext, dialing: ssl.SSLContext, address: str) -> None:
     """Perform a handshake in memory, which checks the files as another host would."""
-    up = ssl.MemoryBIO()
-    down = ssl.MemoryBIO()
+    to_server = ssl.MemoryBIO()
+    to_client = ssl.MemoryBIO()
     dialing.check_hostname = bool(address)
-    client = dialing.wrap_bio(down, up, server_hostname=address or None)
+    client = dialing.wrap_bio(to_client, to_server, server_hostname=address or None)
     dialing.check_hostname = True
-    server = listening.wrap_bio(up, down, server_side=True)
+    server = listening.wrap_bio(to_server, to_client, server_side=True)
     for end in (client, server) * _HANDSHAKE_ROUNDS:
         with suppress(ssl.SSLWantReadError):
             end.do_handshake()
 
 
-def _context(protocol: ssl._SSLMethod, certificate: _File, key: _File) -> ssl.SSLContext:
+def _tls_context(protocol: ssl._SSLMethod, certificate: _File, key: _File) -> ssl.SSLContext:
+    # Called only for its checks, whose messages are clearer than those of OpenSSL.
     _read(key)
     context = ssl.SSLContext(protocol)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
@@ -277,7 +285,7 @@ def _current_chain(file: _File) -> list[Any]:
     if validity.expires < now:
         file.refuse(f"the certificate in {file.path} {validity.expiry_text(now)}", "renew it")
     if validity.begins > now:
-        message = f"the certificate in {file.path} is not valid before {_shown(validity.begins)}"
+        message = f"the certificate in {file.path} is not valid before {_utc_text(validity.begins)}"
         file.refuse(message, "wait, or correct this machine's clock")
     return chain
 
@@ -308,5 +316,5 @@ def _validity(certificate: Any) -> Validity:
     return Validity(expires, certificate.not_valid_before_utc.timestamp())
 
 
-def _shown(seconds: float) -> str:
+def _utc_text(seconds: float) -> str:
     return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%d %H:%M} UTC"

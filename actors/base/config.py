@@ -122,7 +122,7 @@ def checked(value: object, shape: Any, file: str, entry: str, remedy: str, name:
         raise ConfigurationError(file, entry, message, remedy) from None
 
 
-def _between(lowest: int, highest: int) -> Any:
+def _integer_between(lowest: int, highest: int) -> Any:
     return Annotated[int, Meta(ge=lowest, le=highest)]
 
 
@@ -211,7 +211,7 @@ class Member:
             )
             raise ConfigurationError(file, entry, problem, remedy)
         remedy = "write a free port of that host as a number without quotes, such as 7001"
-        checked(self.rpc_port, _between(1, PORT_MAX), file, entry, remedy, "the RPC port")
+        checked(self.rpc_port, _integer_between(1, PORT_MAX), file, entry, remedy, "the RPC port")
 
 
 @dataclass(frozen=True, slots=True)
@@ -240,9 +240,10 @@ class Coordination:
         for position, member in enumerate(self.members, 1):
             member.validate(file, _member_entry(position, member))
         self._check_ids(file)
-        self._check_places(file)
+        self._check_addresses(file)
 
     def _check_ids(self, file: str) -> None:
+        """Check that the ids are distinct, and in the range that this kind of cluster allows."""
         size = len(self.members) - len(self.joining)
         highest = SERVER_ID_MAX if self.gaps else size
         remedy = f"number the {size} servers 1 to {size}, each number once"
@@ -271,7 +272,8 @@ class Coordination:
                     )
                 raise ConfigurationError(file, _member_entry(position, member), message, remedy)
 
-    def _check_places(self, file: str) -> None:
+    def _check_addresses(self, file: str) -> None:
+        """Check that no two servers have the same host and port."""
         first_use: dict[tuple[str, int], int] = {}
         for position, member in enumerate(self.members, 1):
             place = (host_key(member.host), member.rpc_port)
@@ -296,27 +298,27 @@ class Coordination:
     @property
     def warnings(self) -> tuple[str, ...]:
         """Warnings about settings that are legal but probably unintended."""
-        found = []
+        warnings = []
         size = len(self.initial_voters)
         # With gaps, the Raft log defines the membership, so the number of entries means nothing.
         if size == 1 and not self.gaps:
-            found.append(
+            warnings.append(
                 "a cluster of one server has no redundancy: it is unavailable whenever that "
                 "server stops"
             )
         elif size % 2 == 0 and not self.gaps:
-            found.append(
+            warnings.append(
                 f"a cluster of {size} servers survives {(size - 1) // 2} failures, no more than "
                 f"one of {size - 1} would: use an odd number of servers"
             )
         loopback = [m for m in self.members if is_loopback(m.host)]
         if loopback and not self.all_loopback:
             ids = ", ".join(str(m.server_id) for m in loopback)
-            found.append(
+            warnings.append(
                 f"server {ids} has a loopback address while others have not: from other hosts it "
                 "cannot be reached"
             )
-        return tuple(found)
+        return tuple(warnings)
 
 
 def _member_entry(position: int, member: Member) -> str:
@@ -466,13 +468,17 @@ _WRITE_ENTRIES = (
 _OPTIONAL = "read_lease"
 # The type of each key's value, and the remedy if the value is wrong.
 _RAFT_KEYS = {
+    # The first four fields are the timers.
     **{
-        name: (_between(1, TIMEOUT_MS_MAX), f"{_WRITE_TIME}; {usual} is usual")
+        name: (_integer_between(1, TIMEOUT_MS_MAX), f"{_WRITE_TIME}; {usual} is usual")
         for name, usual in list(asdict(SEED_RAFT).items())[:4]
     },
-    "log_size_snapshot_threshold": (_between(NO_COMPACTION, LOG_THRESHOLD_MAX), _WRITE_ENTRIES),
+    "log_size_snapshot_threshold": (
+        _integer_between(NO_COMPACTION, LOG_THRESHOLD_MAX),
+        _WRITE_ENTRIES,
+    ),
     _OPTIONAL: (
-        _between(0, READ_LEASE_MS_MAX),
+        _integer_between(0, READ_LEASE_MS_MAX),
         f"write a whole number of milliseconds from 0 to {READ_LEASE_MS_MAX}; {READ_LEASE_MS} is "
         "usual, and 0 lets a majority confirm each read. Without the key, the lease follows the "
         "round trip between the servers",

@@ -4,9 +4,13 @@ Text is split in bulk, without a Python loop over its characters. A regular expr
 quoted cells out, and leaves one quote in the place of each. What remains is split at its line ends
 and delimiters, and the quoted cells are put back.
 
-Arrow's reader takes the other parts. It cannot replace this one: it silently reads ``"a"b`` as
-``ab``, allows no blank before a quote and no rows of uneven widths, and does not say which cells
-had quotes.
+Imports give regular CSV to Arrow's faster reader (``csv_blocks.py``). That cannot replace this one:
+it silently reads ``"a"b`` as ``ab``, allows no blank before a quote and no rows of uneven widths,
+and does not say which cells had quotes.
+
+For example, the line ``1,"a,b",x`` becomes the *bare* text ``1,",x`` and the quoted cell ``a,b``.
+Splitting gives ``1``, ``"`` and ``x``, and the lone quote is then replaced by that cell.
+``read_records`` is the entry point.
 """
 
 import re
@@ -54,7 +58,7 @@ class Records(Struct, frozen=True):
     """A batch of consecutive records. Empty lines do not count as records."""
 
     cells: list[Any]  # the cells of all records, concatenated
-    widths: IntArray
+    widths: IntArray  # the number of cells in each record
     first_lines: IntArray
     last_lines: IntArray
     faults: dict[int, Fault]  # the malformed cells, keyed by the index of their record
@@ -131,60 +135,63 @@ def _split(
     parts = _quoted_cell(text, delimiter, quote, lenient).split(text) if quote in text else [text]
     bare = quote.join(parts[::3])
     quoted = parts[1::3]
-    rests = parts[2::3]
+    stray_texts = parts[2::3]
+    # Split the bare text into cells, and count the cells of each record.
     if "\r" in bare:
         bare = bare.replace("\r\n", "\n").replace("\r", "\n")
     bare += "" if bare.endswith("\n") else "\n"
     encoding, kind = ("ascii", "u1") if bare.isascii() else ("utf-32-le", "<u4")
     codes = np.frombuffer(bare.encode(encoding, "surrogatepass"), kind)
     # The position of the delimiter or line end that follows each cell.
-    stops = np.flatnonzero((codes == ord(delimiter)) | (codes == ord("\n")))
-    sizes = np.diff(stops, prepend=-1) - 1
-    last_cells = np.flatnonzero(codes[stops] == ord("\n"))
+    separators = np.flatnonzero((codes == ord(delimiter)) | (codes == ord("\n")))
+    sizes = np.diff(separators, prepend=-1) - 1
+    last_cells = np.flatnonzero(codes[separators] == ord("\n"))
     widths = np.diff(last_cells, prepend=-1)
     cells: list[Any] = bare.replace("\n", delimiter).split(delimiter)
     cells.pop()
     kept = widths > 1  # marks the records to return, which excludes empty lines
-    alone = [cells[place] for place in last_cells[~kept].tolist()]
-    kept[~kept] = list(map(bool, map(str.strip, alone) if lenient else alone))
+    single_cells = [cells[place] for place in last_cells[~kept].tolist()]
+    kept[~kept] = list(map(bool, map(str.strip, single_cells) if lenient else single_cells))
     if lenient:
         for place in np.flatnonzero(sizes == 0).tolist():
             cells[place] = None
     if trims:
         cells = [cell and (cell.strip() or None) for cell in cells]
-    heights = np.ones(len(widths), np.int64)  # lines per record: quoted cells may span several
+    line_counts = np.ones(len(widths), np.int64)  # lines per record: quoted cells may span several
     faults = {}
     if quoted:
-        # The index of each quoted cell among all cells, and the index of its record (``owners``).
-        places = np.flatnonzero((sizes == 1) & (codes[stops - 1] == ord(quote)))
-        owners = np.repeat(np.arange(len(widths)), widths)[places]
-        inside = "".join(quoted)
-        if quote in inside:
+        # Put the quoted cells back. Find the index of each among all cells, and that of its record.
+        quoted_indexes = np.flatnonzero((sizes == 1) & (codes[separators - 1] == ord(quote)))
+        record_indexes = np.repeat(np.arange(len(widths)), widths)[quoted_indexes]
+        quoted_text = "".join(quoted)
+        if quote in quoted_text:
             quoted = list(map(str.replace, quoted, repeat(2 * quote), repeat(quote)))
+        # Count the line ends within quotes. A CRLF would otherwise count twice.
         for end, sign in (("\n", 1), ("\r", 1), ("\r\n", -1)):
-            if end in inside:
+            if end in quoted_text:
                 counts = np.fromiter(map(str.count, quoted, repeat(end)), np.int64)
-                np.add.at(heights, owners, sign * counts)
+                np.add.at(line_counts, record_indexes, sign * counts)
         quoted = convert_quoted(quoted)
         if len(quoted) == len(cells):
             cells = quoted
         else:
-            for place, cell in zip(places.tolist(), quoted, strict=True):
+            for place, cell in zip(quoted_indexes.tolist(), quoted, strict=True):
                 cells[place] = cell
-        if any(rests):
-            for at in compress(range(len(rests)), rests):
-                faults[owners.item(at)] = Fault(quoted[at], rests[at])
-    ends = line + np.cumsum(heights)
+        if any(stray_texts):
+            for at in compress(range(len(stray_texts)), stray_texts):
+                faults[record_indexes.item(at)] = Fault(quoted[at], stray_texts[at])
+    ends = line + np.cumsum(line_counts)
     following_line = ends.item(-1)
     rest = ""
-    if rests and rests[-1] == "":  # the last quote is not closed
-        kept[-1], following_line = False, following_line - heights.item(-1)
+    if stray_texts and stray_texts[-1] == "":  # the last quote is not closed
+        kept[-1] = False
+        following_line -= line_counts.item(-1)
         rest = "".join(StringIO(text, newline="").readlines()[following_line - line :])
     if not kept.all():
         cells = list(compress(cells, np.repeat(kept, widths).tolist()))
         indices = np.cumsum(kept) - 1
         faults = {indices.item(at): fault for at, fault in faults.items() if kept[at]}
-    lines = (ends - heights)[kept], ends[kept] - 1
+    lines = (ends - line_counts)[kept], ends[kept] - 1
     next_line = 0 if rest else following_line
     records = Records(cells, widths[kept], *lines, faults, len(text) - len(rest), next_line)
     return records, following_line, rest

@@ -135,6 +135,7 @@ def skipped_text(older_server: int) -> str:
 def is_before(release: str, other: str) -> bool:
     """Whether a version is lower than another. One without a number is not."""
     first, second = ([int(n) for n in re.findall(r"\d+", text)[:3]] for text in (release, other))
+    # An empty list is a version without a number.
     return [] < first < second
 
 

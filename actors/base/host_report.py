@@ -2,6 +2,9 @@
 
 The report maps names to texts. The host's servers show those of ``SHOWN_ITEMS`` that are not empty
 in SHOW STORAGE INFO, from where ``rayft status`` and rolling restarts read them.
+
+The *supervisor* is the part of the ``rayft`` command that starts a host's servers. The *head* is
+the first node of a Ray cluster, which the other hosts join.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -52,13 +55,13 @@ def host_reports(storage: Iterable[Sequence[Any]]) -> HostReports:
 def hosts_apart(reports: HostReports) -> dict[int, str]:
     """The reason for each host that is outside the Ray cluster of the first host with a head."""
     reasons = {}
-    common = ""
+    first_cluster = ""
     for server_id, report in reports.items():
         if "ray_head_lost" in report:
             reasons[server_id] = report["ray_head_lost"]
-        elif not common:
-            common = report.get("ray_cluster", "")
-        elif report.get("ray_cluster", common) != common:
+        elif not first_cluster:
+            first_cluster = report.get("ray_cluster", "")
+        elif report.get("ray_cluster", first_cluster) != first_cluster:
             unlisted = "its coordination file leads to another head"
             reasons[server_id] = f"as of its start, {report.get('ray_apart', unlisted)}"
     return reasons

@@ -3,6 +3,9 @@
 ``urllib3`` makes each request. Its timeouts cover single reads only, so a download has a thread of
 its own. The caller only waits, and can give up at any moment, even while a name is looked up.
 Redirects are followed here, because each address must be checked before its name is looked up.
+
+``download`` is the entry point. Its caller sets the limits, and the addresses that are allowed, in
+``DownloadRules``.
 """
 
 from __future__ import annotations
@@ -101,6 +104,7 @@ class _Download:
         self._rules = rules
         self._socket: socket.socket | None = None
         self._is_aborted = False
+        # why it failed; ``run`` empties it after a success
         self.failure = "the download has failed"
         self.headers = Message()
 
@@ -111,8 +115,9 @@ class _Download:
                 self._socket.shutdown(socket.SHUT_RDWR)  # wakes the thread that is reading
 
     def run(self, url: str, login: str) -> None:
+        """Fetch ``url`` and follow its redirects. The outcome is left in ``failure``."""
         redirects = 0
-        scheme = "http"
+        scheme = "http"  # after the first HTTPS address, only HTTPS is allowed
         try:
             while True:
                 address = urllib3.util.parse_url(url)
@@ -134,11 +139,11 @@ class _Download:
         """Write the body to the file and return "", or return a redirect's location."""
         url = address._replace(auth=None, fragment=None).url
         with self._manager(address) as manager, ExitStack() as stack:
-            self._watch(manager.connection_from_url(url), stack)
+            self._make_abortable(manager.connection_from_url(url), stack)
             response = manager.request(
                 "GET",
                 url,
-                headers=self._request_headers | _basic("Authorization", login),
+                headers=self._request_headers | _basic_auth_header("Authorization", login),
                 timeout=self._rules.silence_seconds_max,
                 retries=False,
                 redirect=False,
@@ -152,15 +157,16 @@ class _Download:
         return ""
 
     def _manager(self, address: urllib3.util.Url) -> urllib3.PoolManager:
-        named = system_proxies.getproxies() if self._rules.uses_proxy else {}
-        url = named.get(address.scheme or "")
-        if not url or _is_exempt(address, named.get("no", "")):
+        """Make the ``urllib3`` manager for one request, with the system's proxy if that applies."""
+        proxies = system_proxies.getproxies() if self._rules.uses_proxy else {}
+        url = proxies.get(address.scheme or "")
+        if not url or _is_exempt(address, proxies.get("no", "")):
             return urllib3.PoolManager(ssl_context=verifying_context())
         proxy = urllib3.util.parse_url(url if "://" in url else f"http://{url}")
-        login = _basic("Proxy-Authorization", unquote(proxy.auth or ""))
+        login = _basic_auth_header("Proxy-Authorization", unquote(proxy.auth or ""))
         return urllib3.ProxyManager(proxy.url, proxy_headers=login, ssl_context=verifying_context())
 
-    def _watch(self, pool: Any, stack: ExitStack) -> None:
+    def _make_abortable(self, pool: Any, stack: ExitStack) -> None:
         """Keep a duplicate of the socket for ``abort``, since ``urllib3`` cannot end a request."""
 
         class Connection(pool.ConnectionCls):  # type: ignore[misc]
@@ -176,6 +182,7 @@ class _Download:
         pool.ConnectionCls = Connection
 
     def _save(self, response: urllib3.BaseHTTPResponse) -> None:
+        """Write a response's body to the file, unless it is an error, a web page or too large."""
         if response.status != HTTPStatus.OK:
             phrase = _PHRASES.get(response.status, "")
             raise DownloadFailed(f"the host answers {response.status} {phrase}".rstrip())
@@ -230,7 +237,7 @@ def _is_exempt(address: urllib3.util.Url, no_proxy: str) -> bool:
     return bool(system_proxies.proxy_bypass(address.netloc or ""))
 
 
-def _basic(header: str, login: str) -> dict[str, str]:
+def _basic_auth_header(header: str, login: str) -> dict[str, str]:
     return {header: f"Basic {base64.b64encode(login.encode()).decode()}"} if login else {}
 
 

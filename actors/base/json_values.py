@@ -24,15 +24,17 @@ def json_value(value: Any, query_api: bool = False) -> Any:
     """Convert a value to the types that ``json.dumps`` takes."""
     if type(value) in _UNCHANGED:
         return value
-    form = _forms().get(type(value)) or next(f for t, f in _forms().items() if isinstance(value, t))
-    return form(value, query_api)
+    convert = _converters().get(type(value)) or next(
+        f for t, f in _converters().items() if isinstance(value, t)
+    )
+    return convert(value, query_api)
 
 
 def query_api_value(value: Any) -> Any:
     """Convert a value to the plain JSON of the Query API."""
     if type(value) in _UNCHANGED:
         return value
-    return _forms().get(type(value), json_value)(value, True)
+    return _converters().get(type(value), json_value)(value, True)
 
 
 def _list(value: Any, query_api: bool) -> list[Any]:
@@ -48,12 +50,16 @@ def _node(node: Any, query_api: bool) -> dict[str, Any]:
     return {"elementId": node.element_id, "labels": labels, "properties": _map(node, query_api)}
 
 
-def _relationship(found: Any, query_api: bool) -> dict[str, Any]:
-    start, end = end_ids(found)
+def _relationship(relationship: Any, query_api: bool) -> dict[str, Any]:
+    start, end = end_ids(relationship)
     ends = {"startNodeElementId": start, "endNodeElementId": end}
-    kind = {"type": found.type}
+    kind = {"type": relationship.type}
     middle = ends | kind if query_api else kind | ends
-    return {"elementId": found.element_id, **middle, "properties": _map(found, query_api)}
+    return {
+        "elementId": relationship.element_id,
+        **middle,
+        "properties": _map(relationship, query_api),
+    }
 
 
 def _temporal(value: Any, query_api: bool) -> str:
@@ -70,8 +76,8 @@ _UNCHANGED: Final = frozenset((type(None), bool, int, str))
 
 
 @cache
-def _forms() -> dict[type, Callable[[Any, bool], Any]]:
-    """A type that is not listed is converted as its first listed base class."""
+def _converters() -> dict[type, Callable[[Any, bool], Any]]:
+    """The function that converts each type. Any other type is converted as its first base here."""
     return {
         Relationship: _relationship,
         Node: _node,
@@ -90,9 +96,12 @@ def _forms() -> dict[type, Callable[[Any, bool], Any]]:
     }
 
 
-def end_ids(found: Relationship) -> list[str]:
+def end_ids(relationship: Relationship) -> list[str]:
     """The element ids of a relationship's nodes."""
-    return [node_element_id(found.database, end) for end in (found.start, found.end)]
+    return [
+        node_element_id(relationship.database, end)
+        for end in (relationship.start, relationship.end)
+    ]
 
 
 def path_steps(path: Path) -> list[Any]:

@@ -1,4 +1,11 @@
-"""The limits and timeouts of servers and gateways, each with its rationale."""
+"""The limits and timeouts of servers and gateways, each with its rationale.
+
+This file has only constants. To change a limit, change its number here, and search for its name to
+find where it is enforced. A *gateway* is the process that speaks Bolt and HTTP to clients. A
+*server* is a member of a Raft group, and holds the graphs. A *long write* is one that runs in the
+background on a copy-on-write *fork* of the graph, so that it does not block other writes. Figures
+in brackets, as in "(Neo4j: 30 s)", are the defaults of other databases.
+"""
 
 # --- gateway -----------------------------------------------------------------
 # The limit on logged-in clients of one gateway (PostgreSQL: 100; Redis: 10,000). A connection takes

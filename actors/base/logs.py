@@ -56,7 +56,8 @@ class _RotatingFile:
 
     def __init__(self, path: Path, files_kept: int | None = LOG_FILES_KEPT) -> None:
         path.parent.mkdir(mode=DIRECTORY_MODE, parents=True, exist_ok=True)
-        self._folder, self._name = OpenDirectory(path.parent), path.name
+        self._folder = OpenDirectory(path.parent)
+        self._name = path.name
         self._files_kept = files_kept
         self._open()
 
@@ -79,6 +80,7 @@ class _RotatingFile:
             self._rotate(self._files_kept)
             is_current = False
         if not is_current:
+            # The file was rotated or removed, by this process or another one.
             last = self._descriptor
             self._open()
             os.close(last)
@@ -112,6 +114,7 @@ class _DetachedFile:
         threading.Thread(target=self._run, name="log-file", daemon=True).start()
 
     def write(self, text: str) -> None:
+        # If the previous line is still unwritten, the disk hangs, so do not wait again.
         is_behind = not self._last_written.is_set()
         written = threading.Event()
         with suppress(queue.Full):
@@ -152,7 +155,7 @@ class Repetitions:
         self._clock = clock
         self._lock = threading.Lock()
         # When each message was logged, and its repeats since.
-        self._said: LRUCache[str, tuple[float, int]] = LRUCache(REPEATED_MAX)
+        self._recent: LRUCache[str, tuple[float, int]] = LRUCache(REPEATED_MAX)
 
     def __call__(self, _logger: Any, method: str, event: EventDict) -> EventDict:
         if not self.admits(method, event):
@@ -168,12 +171,12 @@ class Repetitions:
         key = f"{method} {event!r}"
         now = self._clock()
         with self._lock:
-            when, count = self._said.get(key, (-REPEATED_SECONDS, 0))
-            again = now - when < REPEATED_SECONDS
-            self._said[key] = (when, count + 1) if again else (now, 0)
-        if count and not again:
-            event["repeated"] = count
-        return not again
+            logged_at, suppressed = self._recent.get(key, (-REPEATED_SECONDS, 0))
+            is_repetition = now - logged_at < REPEATED_SECONDS
+            self._recent[key] = (logged_at, suppressed + 1) if is_repetition else (now, 0)
+        if suppressed and not is_repetition:
+            event["repeated"] = suppressed
+        return not is_repetition
 
 
 class OwnLog:

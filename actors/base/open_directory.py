@@ -3,6 +3,8 @@
 People rename directories while they are in use, such as to deploy a rebuilt graph. The path then
 leads to another database. The calls of the ``openat`` family, which Linux and macOS both have,
 still lead to the directory that was opened.
+
+A *stray* is a file that a desktop or a file system has left in a folder, such as ``.DS_Store``.
 """
 
 import errno

@@ -67,6 +67,7 @@ def is_part_of_database(path: Path) -> bool:
 
 
 def _is_server(folder: Path) -> bool:
+    """Whether a folder has three of a server's four signs: its name, and its three entries."""
     found = sum(os.path.exists(folder / name) for name in _SERVER_FILES)
     return found + bool(_SERVER_NAME.fullmatch(folder.name)) >= len(_SERVER_FILES)
 

@@ -4,6 +4,8 @@ A request takes a round trip, plus a time that grows with its size. As long as a
 little longer than the fastest one so far, the round trip dominates, and the next request is twice
 as large. So requests stay small between near hosts and on thin links, and grow until they fill a
 long link.
+
+The caller reads ``Pace.scale`` to size a request (a *step*), and passes its duration to ``note``.
 """
 
 from math import inf

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
+# The strays that only describe their folder, and are deleted with it.
 _DESCRIBING = (
     # macOS. Where a file system has no extended attributes, those of X are in the file ._X.
     r"\.DS_Store|\._.*|\.localized|Icon\r|\.AppleDouble|__MACOSX|\.VolumeIcon\.icns",
@@ -21,6 +22,7 @@ _DESCRIBING = (
     # KDE, GNOME, Synology and QNAP.
     r"\.directory|\.hidden|@eaDir|\.@__thumb",
 )
+# The strays that are never deleted.
 _LASTING = (
     # The top of a volume.
     r"lost\+found|System Volume Information|aquota\.(user|group)",

@@ -27,19 +27,25 @@ class ThreadPool(Executor):
     def __init__(self, threads_max: float = inf, name: str = "rayft") -> None:
         self._threads_max = threads_max
         self._name = name
-        self._begin()
+        self._reset()
 
-    def _begin(self) -> None:
+    def _reset(self) -> None:
+        """Start with no threads and no calls.
+
+        A forked child does that again, as it has no threads.
+        """
         self._process = os.getpid()
         lock = threading.Lock()
-        self._has_calls, self._has_ended = threading.Condition(lock), threading.Condition(lock)
+        self._has_calls = threading.Condition(lock)
+        self._has_ended = threading.Condition(lock)
         self._calls: deque[tuple[Future[Any], Callable[[], Any]]] = deque()
+        # how many threads exist, and how many of them wait for a call
         self._threads = self._idle = 0
         self._stopping = False
 
     def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         if self._process != os.getpid():
-            self._begin()
+            self._reset()
         future: Future[T] = Future()
         call = partial(fn, *args, **kwargs)
         with self._has_calls:
@@ -49,6 +55,7 @@ class ThreadPool(Executor):
                 self._calls.append((future, call))
                 self._has_calls.notify()
                 return future
+        # No thread exists, and none could be started.
         _run(future, call)
         return future
 

@@ -11,6 +11,11 @@ sometimes stepped. A *stretch* is a part of the log in which the clock ran evenl
 A moment names the state at which the clock showed that moment. If the clock showed it twice, or
 skipped it, several states are candidates, and the user must choose one by its bookmark. The
 retained past and the archived log both use these rules.
+
+``states_at`` is the entry point. Usually one stretch has the moment, and the answer is the last
+reading up to it. With the readings (index 5, 10:00), (index 6, 10:20), (index 7, 09:50) and (index
+8, 10:30), the clock was set back before index 7. So 10:10 may mean the state 5 or the state 7. A
+*pause* is the time between two consecutive readings.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -78,41 +83,43 @@ class _Stretch(Struct):
         Skew may have put timestamps out of order. So this chooses the place that leaves the fewest
         readings on the wrong side of the time.
         """
-        chosen = score = best = 0
-        for place, reading in enumerate(self.readings[1:], 1):
+        # ``score`` counts the readings so far that are not after the time, minus those that are.
+        chosen = score = best_score = 0
+        for position, reading in enumerate(self.readings[1:], 1):
             score += 1 if reading.time_ms <= time_ms else -1
-            if score >= best and reading.time_ms <= time_ms:
-                chosen = place
-                best = score
-        found = self.readings[chosen : chosen + 2]
-        return _Pause(found[0].log_index, found[0].time_ms, found[-1].time_ms)
+            if score >= best_score and reading.time_ms <= time_ms:
+                chosen = position
+                best_score = score
+        pair = self.readings[chosen : chosen + 2]
+        return _Pause(pair[0].log_index, pair[0].time_ms, pair[-1].time_ms)
 
 
 def _stretches(readings: Iterable[Reading]) -> list[_Stretch]:
     """Split readings into stretches, at each measured step and each unmeasured setback."""
-    found: list[_Stretch] = []
+    stretches: list[_Stretch] = []
     for reading in readings:
         index, time_ms, step_ms = reading
-        if found and step_ms:
+        if stretches and step_ms:
             # End the previous stretch with the time that its clock showed just before the step.
             before_ms = time_ms - step_ms
-            if before_ms < found[-1].end_ms - SKEW_MS:
-                before_ms = found[-1].end_ms  # the stretch has the times of another leader's clock
-            found[-1].readings.append(Reading(index, before_ms))
-            found[-1].end_ms = max(found[-1].end_ms, before_ms)
-        if not found or step_ms or time_ms < found[-1].end_ms - SKEW_MS:
-            found.append(_Stretch([], time_ms, time_ms, step_ms))
-        found[-1].readings.append(reading)
-        found[-1].end_ms = max(found[-1].end_ms, time_ms)
-    return found
+            if before_ms < stretches[-1].end_ms - SKEW_MS:
+                # The stretch has the times of another leader's clock.
+                before_ms = stretches[-1].end_ms
+            stretches[-1].readings.append(Reading(index, before_ms))
+            stretches[-1].end_ms = max(stretches[-1].end_ms, before_ms)
+        if not stretches or step_ms or time_ms < stretches[-1].end_ms - SKEW_MS:
+            stretches.append(_Stretch([], time_ms, time_ms, step_ms))
+        stretches[-1].readings.append(reading)
+        stretches[-1].end_ms = max(stretches[-1].end_ms, time_ms)
+    return stretches
 
 
 def steps_in(readings: Iterable[Reading]) -> list[Reading]:
     """The first reading after each step or setback of the clock, with the size that it shows."""
-    found = _stretches(readings)
+    stretches = _stretches(readings)
     return [
         later.readings[0]._replace(step_ms=later.step_ms or later.begin_ms - earlier.end_ms)
-        for earlier, later in pairwise(found)
+        for earlier, later in pairwise(stretches)
     ]
 
 
@@ -124,38 +131,44 @@ def states_at(moment_ms: int, read: Read, idle_ms_max: int) -> Candidates:
     stretches = _stretches(read([moment_ms]))
     pauses = {n: one.pause_at(moment_ms) for n, one in enumerate(stretches) if one.shows(moment_ms)}
     if not pauses:
-        return _skipped(moment_ms, stretches, read)
+        return _states_of_skipped_moment(moment_ms, stretches, read)
     shortest_ms = min(pause.end_ms - pause.begin_ms for pause in pauses.values())
-    found = set()
+    indexes = set()
     for number, pause in pauses.items():
-        rivals = _if_jumped(moment_ms, pause, stretches, number)
+        rivals = _states_if_pause_was_jump(moment_ms, pause, stretches, number)
         length_ms = pause.end_ms - pause.begin_ms
+        # A very long pause that a setback could explain was a jump of the clock, and does not
+        # count.
         if not rivals or length_ms <= max(idle_ms_max, _JUMP_RATIO * shortest_ms):
-            found.update([pause.log_index, *rivals])
-    return Candidates(sorted(found))
+            indexes.update([pause.log_index, *rivals])
+    return Candidates(sorted(indexes))
 
 
-def _if_jumped(moment_ms: int, pause: _Pause, stretches: list[_Stretch], number: int) -> list[int]:
+def _states_if_pause_was_jump(
+    moment_ms: int, pause: _Pause, stretches: list[_Stretch], number: int
+) -> list[int]:
     """The states that the moment names if ``pause``, in stretch ``number``, was really a jump.
 
     That is plausible if a setback next to that stretch has undone the pause, or was undone by it,
     and no measured step explains the setback. The jump is taken to be at most twice the setback.
     """
-    own = stretches[number]
-    found = []
+    stretch = stretches[number]
+    indexes = []
+    # The clock may have jumped ahead in the pause, and been set back after this stretch.
     if number + 1 < len(stretches) and not _is_undone(stretches[number + 1 : number + 3]):
         later = stretches[number + 1]
         if pause.begin_ms <= later.begin_ms + SKEW_MS < pause.end_ms:
             if moment_ms >= later.begin_ms:
-                found.append(later.pause_at(moment_ms).log_index)
-            elif later.begin_ms - moment_ms <= own.end_ms - later.begin_ms:
-                found.append(own.readings[-1].log_index)
+                indexes.append(later.pause_at(moment_ms).log_index)
+            elif later.begin_ms - moment_ms <= stretch.end_ms - later.begin_ms:
+                indexes.append(stretch.readings[-1].log_index)
+    # Or it was set back before this stretch, and has jumped to the right time in the pause.
     if number and not _is_undone(stretches[number - 1 : number + 1]):
         earlier = stretches[number - 1]
-        is_near = moment_ms - earlier.end_ms <= earlier.end_ms - own.begin_ms
+        is_near = moment_ms - earlier.end_ms <= earlier.end_ms - stretch.begin_ms
         if is_near and pause.begin_ms < earlier.end_ms - SKEW_MS <= pause.end_ms:
-            found.append(earlier.pause_at(moment_ms).log_index)
-    return found
+            indexes.append(earlier.pause_at(moment_ms).log_index)
+    return indexes
 
 
 def _is_undone(pair: Sequence[_Stretch]) -> bool:
@@ -164,15 +177,17 @@ def _is_undone(pair: Sequence[_Stretch]) -> bool:
     return len(steps) == 2 and abs(sum(steps)) <= SKEW_MS
 
 
-def _skipped(moment_ms: int, stretches: list[_Stretch], read: Read) -> Candidates:
+def _states_of_skipped_moment(moment_ms: int, stretches: list[_Stretch], read: Read) -> Candidates:
     """Find the candidates for a moment that the clock never showed.
 
     Either the clock before the moment was right, or the one after it. If a wrong clock was in force
     between two right ones, both give the same state.
     """
     before, after = _neighbours(moment_ms, stretches)
+    # The moment lies before the log's beginning, or after its end.
     if after in (None, 0) or before == len(stretches) - 1:
         return Candidates([])
+    # Read again, now also around the times that the other clock showed at that moment.
     nearby = [moment_ms - stretches[after].step_ms]
     nearby += [] if before is None else [moment_ms + stretches[before + 1].step_ms]
     stretches = _stretches(read([moment_ms, *nearby]))
@@ -180,20 +195,22 @@ def _skipped(moment_ms: int, stretches: list[_Stretch], read: Read) -> Candidate
     if not after or before == len(stretches) - 1:
         return Candidates([])
     step_ms = stretches[after].step_ms
-    last = stretches[after - 1]
+    before_later = stretches[after - 1]
     # ``by_later`` is the state that the moment names if the later clock was right, and
     # ``by_earlier`` is the state if the earlier clock was.
-    by_later = last.pause_at(moment_ms - step_ms if step_ms else last.end_ms).log_index
+    by_later = before_later.pause_at(
+        moment_ms - step_ms if step_ms else before_later.end_ms
+    ).log_index
     if before is None:
         return Candidates([by_later], may_precede_all=True)
-    first = stretches[before + 1]
+    after_earlier = stretches[before + 1]
     by_earlier = stretches[before].readings[-1].log_index
-    if first.step_ms:
-        by_earlier = first.pause_at(moment_ms + first.step_ms).log_index
-    if first is last and _is_undone([first, stretches[after]]):
+    if after_earlier.step_ms:
+        by_earlier = after_earlier.pause_at(moment_ms + after_earlier.step_ms).log_index
+    if after_earlier is before_later and _is_undone([after_earlier, stretches[after]]):
         return Candidates([min(by_earlier, by_later)])
     # A virtual machine that was paused also skips time. Then both clocks were right.
-    paused = [last.readings[-1].log_index] if after == before + 1 else []
+    paused = [before_later.readings[-1].log_index] if after == before + 1 else []
     return Candidates(sorted({by_earlier, by_later, *paused}))
 
 

@@ -29,13 +29,14 @@ def spread(hosts: Iterable[int], zones: Mapping[int, str], count: int) -> list[i
 
     A host without a zone counts as a zone of its own.
     """
-    earlier: Counter[int | str] = Counter()
-    rounds = {}
+    hosts_in_zone: Counter[int | str] = Counter()
+    rank_in_zone = {}
     for host in hosts:
         zone = zones.get(host) or host
-        rounds[host] = earlier[zone]
-        earlier[zone] += 1
-    return sorted(rounds, key=rounds.__getitem__)[:count]
+        rank_in_zone[host] = hosts_in_zone[zone]
+        hosts_in_zone[zone] += 1
+    # Take each zone's first host, then each zone's second host, and so on.
+    return sorted(rank_in_zone, key=rank_in_zone.__getitem__)[:count]
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,8 +54,8 @@ def zone_tolerance(
     """Judge a group by the zones of its ``working`` voters. ``voter_count`` includes all others."""
 
     def goes_on_without(*zones: str) -> bool:
-        left = {server for server, zone in working.items() if zone not in zones}
-        return len(left) > voter_count // 2 and not left.issubset(witnesses)
+        remaining = {server for server, zone in working.items() if zone not in zones}
+        return len(remaining) > voter_count // 2 and not remaining.issubset(witnesses)
 
     zones = sorted(set(working.values()) - {""})
     needed = tuple(zone for zone in zones if not goes_on_without(zone))

@@ -2,6 +2,11 @@
 
 Each row of the table names a format, and what data from before that format needs. The design
 follows ``format_major_version.go`` of the storage engine Pebble.
+
+A starting server calls ``convert_checkpoint`` on its newest snapshot (its *checkpoint*). The state
+machine calls ``begin_migrations`` when it loads a snapshot, and when the log's format is raised.
+``roots`` are the snapshot's graphs by database number, and ``meta.databases`` is its list of
+databases, in *pages*, of which the first holds general fields.
 """
 
 from __future__ import annotations

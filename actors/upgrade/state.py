@@ -1,7 +1,19 @@
 """Tracks which of a server's data was written by older releases and still needs migration.
 
-The state machine reaches the migrations of this package only through the class ``Upgrade``
-(``DESIGN.md``).
+The state machine (``Replica``) reaches the migrations of this package only through the class
+``Upgrade``, and calls it whenever a graph is opened, copied, restored or dropped.
+
+Nearly all of it serves one migration. Releases up to 0.9.0 stored a date-time in a named zone, such
+as Europe/Berlin, without its UTC offset. Servers with different time zone *rules* could read such
+an *old* value differently. So each graph goes through these stages:
+
+1. It is listed in ``unmigrated``.
+2. The leader logs its own rules, which become the graph's ``fixed_rules`` on every server.
+3. The leader *restates* the values: it logs them again, with offsets (``zones/leader.py``).
+4. ``forget`` ends the graph's migration.
+
+Graphs are named by database number. A ``Root`` is one version of a graph, the *base* of a branch is
+the graph that it was forked from, and the *past* is a database's history for time travel.
 """
 
 from collections.abc import Callable, Iterable
@@ -91,9 +103,9 @@ class Upgrade:
 
     # ----------------------------------------------------------------- graphs that come and go
 
-    def record_unmigrated(self, databases: Databases, some: Iterable[ServerDatabase]) -> None:
+    def record_unmigrated(self, databases: Databases, to_migrate: Iterable[ServerDatabase]) -> None:
         """Record that databases, their bases and pasts may have date-times without offsets."""
-        for database in some:
+        for database in to_migrate:
             for one in filter(None, (database, database.base)):
                 self.unmigrated.setdefault(one.record.number, set())
             databases.pasts.note_old_zones(database.record.number, UNMIGRATED, {})
@@ -109,6 +121,7 @@ class Upgrade:
         is_old = past is not None and index is not None and past.has_old_zones(index)
         if not is_old and source not in self.unmigrated:
             return
+        # The copy is read by its source's rules. Those that the source's past has kept come first.
         fixed = self.fixed_rules.get(source)
         if past is not None and past.zone_rules and (fixed or source not in self.unmigrated):
             fixed = values.FixedRules({**(fixed.rules if fixed else {}), **past.zone_rules})

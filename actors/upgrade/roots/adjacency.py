@@ -10,6 +10,12 @@ their own::
     the patch: i64 dead entries, u16 entries of a table, that table, the nodes with dead entries
 
 All numbers are i64. An opened group has runs that convert these when they are read.
+
+``reader.py`` calls ``open_sides``, which merges those structures into the current form. A *side* is
+one direction, and a *group* has the lists of 4,096 consecutive nodes. An *entry* is one
+relationship in a node's list, and is *dead* if it was deleted. A *run* is an array of entries,
+sorted by node. The *tail* and the *patch* hold newer entries. A *local* node is a node's position
+within its group.
 """
 
 import struct
@@ -54,9 +60,10 @@ class _LegacyPiece(NamedTuple):
     data: Block | bytes
 
     def entries(self) -> Entries:
-        number, size, is_table, held = self
-        data = held.read() if isinstance(held, Block) else held
-        malformed = held.malformed if isinstance(held, Block) else malformed_patch
+        """Decode and check the entries. Returns their keys, relationships and neighbours."""
+        type_number, size, is_table, stored = self
+        data = stored.read() if isinstance(stored, Block) else stored
+        malformed = stored.malformed if isinstance(stored, Block) else malformed_patch
         if len(data) != 8 * (3 * size if is_table else CHUNK_IDS + 1 + 2 * size):
             raise malformed()
         numbers = np.frombuffer(data, np.int64)
@@ -70,7 +77,8 @@ class _LegacyPiece(NamedTuple):
                 raise malformed()
             local = np.arange(CHUNK_IDS).repeat(np.diff(offsets))
             relationships, neighbours = numbers[CHUNK_IDS + 1 :].reshape(size, 2).T
-        return local << TYPE_BITS | number, relationships, neighbours
+        # In the current form, one key holds both the local node and the type.
+        return local << TYPE_BITS | type_number, relationships, neighbours
 
 
 class _ConvertedRun(AdjacencyRun):
@@ -110,21 +118,27 @@ def _opened_group(parts: dict[int, ChunkRecord], shared: Shared) -> AdjacencyGro
     tails: list[_LegacyPiece] = []
     patches: list[_LegacyPiece] = []
     dead = nodes_with_dead = 0
-    for number, (blocks, patch) in parts.items():
+    for type_number, (blocks, patch) in parts.items():
         for block, size in blocks:
             is_tail = size >= _TAIL_BIT
             (tails if is_tail else runs).append(
-                _LegacyPiece(number, size % _TAIL_BIT, is_tail, block)
+                _LegacyPiece(type_number, size % _TAIL_BIT, is_tail, block)
             )
         if patch:
-            its_dead, size = _PATCH_HEAD.unpack_from(patch)
-            end = _PATCH_HEAD.size + 24 * size
-            patches.append(_LegacyPiece(number, size, True, patch[_PATCH_HEAD.size : end]))
-            if its_dead or len(patch) > end:
-                dead += its_dead
-                nodes_with_dead |= nodes_of(patch[end:], its_dead)
-    kinds = [tuple([piece for piece in kind if piece.size]) for kind in (runs, tails, patches)]
-    converted = [shared.get_or_make(kind, partial(_ConvertedRun, kind)) for kind in kinds if kind]
+            patch_dead, size = _PATCH_HEAD.unpack_from(patch)
+            end = _PATCH_HEAD.size + 24 * size  # three numbers of 8 bytes for each entry
+            patches.append(_LegacyPiece(type_number, size, True, patch[_PATCH_HEAD.size : end]))
+            if patch_dead or len(patch) > end:
+                dead += patch_dead
+                nodes_with_dead |= nodes_of(patch[end:], patch_dead)
+    piece_lists = [
+        tuple([piece for piece in pieces if piece.size]) for pieces in (runs, tails, patches)
+    ]
+    converted = [
+        shared.get_or_make(pieces, partial(_ConvertedRun, pieces))
+        for pieces in piece_lists
+        if pieces
+    ]
     group = AdjacencyGroup(None, tuple(converted))
     if dead > group.size:
         raise malformed_patch()
@@ -135,13 +149,13 @@ def _opened_group(parts: dict[int, ChunkRecord], shared: Shared) -> AdjacencyGro
 
 def open_sides(topology: Topology, type_count: int, side_count: int, top: DirectoryReader) -> None:
     """Open the next ``side_count`` adjacencies in the directory ``top`` into an empty topology."""
-    found: dict[tuple[int, int], dict[int, ChunkRecord]] = defaultdict(dict)
+    parts_by_group: dict[tuple[int, int], dict[int, ChunkRecord]] = defaultdict(dict)
     for _ in range(side_count):
-        place = top.number()
-        if place >= 2 * type_count:
+        side_and_type = top.number()
+        if side_and_type >= 2 * type_count:
             raise top.malformed()
-        direction, type_number = divmod(place, type_count)
-        for number, part in read_directories(top):
-            found[direction, number][type_number] = part
-    for (direction, number), parts in found.items():
-        topology.sides()[direction].groups[number] = _opened_group(parts, top.shared)
+        direction, type_number = divmod(side_and_type, type_count)
+        for group_number, part in read_directories(top):
+            parts_by_group[direction, group_number][type_number] = part
+    for (direction, group_number), parts in parts_by_group.items():
+        topology.sides()[direction].groups[group_number] = _opened_group(parts, top.shared)

@@ -5,6 +5,10 @@ In that version, each label and each property key has an array of its own.
 An array is listed by its *place* in this sequence: the nodes that exist, each label, the
 relationship table, each key of nodes, each key of relationships. Opened arrays are dense, and
 compaction later makes the thin ones sparse.
+
+``reader.py`` calls ``open_arrays``. ``top`` reads the numbers of the graph's stored directory one
+after the other. With two labels, the places are 0 for the nodes, 1 and 2 for the labels, 3 for the
+relationship table, and 4 onwards for the keys.
 """
 
 from collections.abc import Sequence

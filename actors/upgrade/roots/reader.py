@@ -3,6 +3,8 @@
 A server converts its own checkpoint before it runs (``conversion.py``). But version 2 also arrives
 later: in a backup, in the log of a restore or a move, and in the snapshot of a leader of 0.11.0.
 Such a root converts each part when it is read, and is written in the current version.
+
+A *root* is one version of a graph, and "version 2" is the storage version of release 0.3.0.
 """
 
 from functools import partial
@@ -19,11 +21,13 @@ OLD_VERSION = 2
 
 
 def _open_graph(top: DirectoryReader) -> OpenedGraph:
+    """Read the directory of a version 2 root: its description, its counts, and then its data."""
     root, indexes, constraints = described(top.data())
     root.alive.count, root.table.count = top.numbers(2)
     type_count = len(root.type_names)
     root.topology.set_tallies(np.array(top.numbers(2 * type_count), np.int64).reshape(2, -1))
-    open_sides(root.topology, type_count, open_arrays(root, top), top)
+    side_count = open_arrays(root, top)
+    open_sides(root.topology, type_count, side_count, top)
     return root, indexes, constraints
 
 

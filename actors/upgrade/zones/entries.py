@@ -6,6 +6,12 @@ by a restore or a move.
 
 Graphs are named by number. The base of the branch n has the negative number ``~n``, so
 ``max(number, ~number)`` is the database or branch to which a graph belongs.
+
+There are three kinds of entries, in this order. ``ZoneRulesFixed`` names the time zone *rules* by
+which all servers read a graph's old values. Each ``ZonesRestated`` writes some of those values
+again, with their offsets. ``ZonesMigrated`` ends a graph's migration. A database's *head* is its
+newest graph, which the leader changes when it proposes an entry, and its *past* is its history for
+time travel.
 """
 
 from contextlib import suppress
@@ -37,7 +43,7 @@ def apply(replica: Replica, command: ZoneCommand, *, ours: bool) -> None:
     if isinstance(command, ZoneRulesFixed):
         _fix_rules(replica, command, ours=ours)
     else:
-        _migrate(replica, command, ours=ours)
+        _apply_restated_or_migrated(replica, command, ours=ours)
 
 
 def _fix_rules(replica: Replica, command: ZoneRulesFixed, *, ours: bool) -> None:
@@ -47,16 +53,19 @@ def _fix_rules(replica: Replica, command: ZoneRulesFixed, *, ours: bool) -> None
     for number in waiting:
         replica.upgrade.fixed_rules[number] = fixed
         replica.pasts.note_old_zones(number, UNMIGRATED, {})  # it drops the states in the cache
+    # Other servers correct the values that they have in memory, if their installed rules differ.
     if ours or not fixed.differing:  # the leader has these rules installed
         return
     for database in filter(None, map(replica.databases.get, waiting)):
         number = database.record.number
         with replica.unless_damaged(replica.numbered(max(number, ~number))):
-            if _read_by(replica.databases, database, fixed.differing) and number >= 0:
+            if _correct_in_memory(replica.databases, database, fixed.differing) and number >= 0:
                 replica.show_head(database)
 
 
-def _migrate(replica: Replica, command: ZonesRestated | ZonesMigrated, *, ours: bool) -> None:
+def _apply_restated_or_migrated(
+    replica: Replica, command: ZonesRestated | ZonesMigrated, *, ours: bool
+) -> None:
     replica.upgrade.restated_count += isinstance(command, ZonesRestated)
     numbers = [command.graph] if isinstance(command, ZonesRestated) else command.graphs
     for database in filter(None, map(replica.databases.get, numbers)):
@@ -104,7 +113,7 @@ def _has_old_triggers(root: Root) -> bool:
     return any(map(old_zone_names, root.triggers.parts()))
 
 
-def _read_by(databases: Databases, database: ServerDatabase, rules: ZoneRules) -> bool:
+def _correct_in_memory(databases: Databases, database: ServerDatabase, rules: ZoneRules) -> bool:
     """Correct the old values that are in memory. Returns whether a graph's head has changed.
 
     A closed graph is corrected when it is opened, and a stored past state when it is built.
@@ -148,14 +157,17 @@ def give_rules(root: Root, command: ZonesMigrated) -> None:
 def _restate(replica: Replica, database: ServerDatabase, write_set: bytes) -> None:
     """Give date-times in a graph's head the leader's offsets."""
     root = database.head
-    before = {
+    unique_indexes_before = {
         one.info.name: root.ranges[one.info.name] for one in root.schema.ordered if one.unique
     }
     apply_logged(root, [write_set])
     database.set_view_to_head()
     database.set_changed()
+    # Remember the unique indexes whose keys have changed. ``_finish`` checks them for duplicates.
     rekeyed = replica.upgrade.unmigrated.setdefault(database.record.number, set())
-    rekeyed.update(name for name, entries in before.items() if root.ranges[name] is not entries)
+    rekeyed.update(
+        name for name, entries in unique_indexes_before.items() if root.ranges[name] is not entries
+    )
 
 
 def _finish(replica: Replica, database: ServerDatabase, rules: ZoneRules) -> None:

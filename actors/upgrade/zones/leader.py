@@ -7,6 +7,11 @@ zones as it reads them, a few thousand in an entry. That changes nothing in the 
 it needs no locks, meets no conflict, fires no trigger and is not captured. A graph's last entry has
 the rules by which its past and its captured changes are read from then on. A new leader begins the
 unfinished graph again.
+
+The leader calls ``ZoneMigration.step`` repeatedly. ``_migrate`` is a generator that does one
+graph's work, and each ``step`` advances it once. The *rules* are the time zone files that give a
+zone's offsets. A database's *head* is its newest graph, and its *past* is its history for time
+travel.
 """
 
 from collections.abc import Callable, Iterator
@@ -68,11 +73,11 @@ class ZoneMigration:
         self._writer = writer
         self._database: ServerDatabase | None = None  # the graph whose ``_steps`` are under way
         self._steps: Iterator[bool] = iter(())
-        self._exchanged_version = 0
+        self._exchanged_version = 0  # shows if a restore or the like has replaced that graph
         self._done_ids = 0  # how many ids of ``_database`` have been gone through
         self._all_ids = 0
-        self._retry_at: dict[int, float] = {}
-        self._troubles: dict[int, str] = {}
+        self._retry_at: dict[int, float] = {}  # by graph number, after a failure
+        self._troubles: dict[int, str] = {}  # by graph number, why its migration is stuck
 
     @any_thread
     def stuck(self) -> list[str]:
@@ -95,7 +100,7 @@ class ZoneMigration:
 
         All commands that were proposed before must be settled.
         """
-        if self._fix_rules():
+        if self._propose_rules():
             return True
         database = self._database
         if database is None:
@@ -118,7 +123,7 @@ class ZoneMigration:
         self._database = None
         return True
 
-    def _fix_rules(self) -> bool:
+    def _propose_rules(self) -> bool:
         """Propose the installed rules for the graphs that have none, if there are any."""
         waiting = self._upgrade.unmigrated
         fixed = self._upgrade.fixed_rules
@@ -145,7 +150,7 @@ class ZoneMigration:
         """Start on the next graph that may have date-times, and finish those before it at once."""
         databases = self._databases
         waiting = filter(None, map(databases.get, self._upgrade.unmigrated))
-        plain = []
+        without_date_times = []
         for database in islice((d for d in waiting if self._is_ready(d, now)), _GRAPHS_AT_ONCE):
             if self._may_have_date_times(database):
                 self._done_ids = 0
@@ -153,10 +158,10 @@ class ZoneMigration:
                 self._exchanged_version = database.exchanged_version
                 self._steps = self._migrate(database)
                 break
-            plain.append(database.record.number)
-        if plain:
-            self._writer.propose(encode(ZonesMigrated({}, tuple(plain))))
-        return bool(plain) or self._database is not None
+            without_date_times.append(database.record.number)
+        if without_date_times:
+            self._writer.propose(encode(ZonesMigrated({}, tuple(without_date_times))))
+        return bool(without_date_times) or self._database is not None
 
     def _may_have_date_times(self, database: ServerDatabase) -> bool:
         try:
@@ -170,8 +175,10 @@ class ZoneMigration:
         """Take one step for each item, which says whether the step could be taken."""
         node_ids = database.head.next_node_id
         self._all_ids = node_ids + database.head.next_relationship_id
+        # First check the indexes whose keys may come from other rules.
         for _ in settling_steps(database.head.fork()):
             yield True
+        # Then log all nodes' and relationships' date-times, a range of ids at a time.
         for of_nodes in (True, False):
             start: int | None = 0
             while start is not None:
@@ -181,17 +188,19 @@ class ZoneMigration:
                 if unknown := step.unknown_zones:
                     raise GraphError(f"the leader lacks the zone {min(unknown)} (upgrade pytz)")
                 applied_count = self._upgrade.restated_count
-                yield not write_set.steps or self._propose(database, write_set)
+                yield not write_set.steps or self._propose_restatement(database, write_set)
+                # Go on only if the entry was applied. Otherwise the same range is proposed again.
                 if not write_set.steps or self._upgrade.restated_count > applied_count:
                     start = step.next_id
         self._done_ids = self._all_ids
-        names: set[str] = set()
+        # The history is not rewritten. Find the zones in it, and log their rules in the last entry.
+        zone_names: set[str] = set()
         for data in self._history(database):
-            names |= old_zone_names(data)
+            zone_names |= old_zone_names(data)
             yield True
-        rules = installed_rules(names)
+        rules = installed_rules(zone_names)
         if (fixed := self._upgrade.fixed_rules.get(database.record.number)) is not None:
-            rules |= {name: fixed.rules[name] for name in sorted(names) if name in fixed.rules}
+            rules |= {name: fixed.rules[name] for name in sorted(zone_names) if name in fixed.rules}
         migrated = ZonesMigrated(rules, (database.record.number,), with_triggers=bool(rules))
         if rules:
             root = database.head.fork()
@@ -200,7 +209,7 @@ class ZoneMigration:
         self._writer.propose(encode(migrated), written=[database] if rules else [])
         log.info("date-times have their offsets", database=database.name)
 
-    def _propose(self, database: ServerDatabase, write_set: WriteSet) -> bool:
+    def _propose_restatement(self, database: ServerDatabase, write_set: WriteSet) -> bool:
         """Propose a restatement, unless a server lacks room for it."""
         number = database.record.number
         encoded = write_set_codec.encode(write_set)
@@ -228,13 +237,13 @@ class ZoneMigration:
 
     def _history(self, database: ServerDatabase) -> Iterator[bytes | memoryview]:
         """Yield the encoded values of a graph's captured changes, triggers and past."""
-        yield from _pieces(database.head.changes)
+        yield from _encoded_changes(database.head.changes)
         yield from database.head.triggers.parts()
         if (past := self._databases.pasts.get(database.record.number)) is None:
             return
         seen: set[bytes] = set()
         for period in past.periods:
-            yield from _pieces(journal_in(past.journal_of(period)))
+            yield from _encoded_changes(journal_in(past.journal_of(period)))
             if (stored := past.roots_of(period)[0]) is None:
                 continue
             root = opened(stored, unfilled_index)
@@ -245,7 +254,7 @@ class ZoneMigration:
                     yield page.block.read()
 
 
-def _pieces(changes: ChangeLog) -> Iterator[bytes]:
+def _encoded_changes(changes: ChangeLog) -> Iterator[bytes]:
     for segment in changes.segments:
         yield b"".join(segment.transactions())
     yield b"".join(changes.newest)

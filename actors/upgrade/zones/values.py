@@ -1,11 +1,19 @@
 """Finds the date-times that releases up to 0.9.0 stored without an offset, and restates them.
 
-To *restate* a value is to write it again, which stores the offset that it has in this process
-(``zone_codec.py``). The searches for old values read bytes, and may find deleted ones, too.
+Such an *old value* has a local time and a zone's name, such as 2024-06-01T12:00 Europe/Berlin. Its
+UTC offset comes from the *rules*, the time zone files, which may differ between servers. To
+*restate* a value is to write it again, which stores the offset that it has in this process
+(``zone_codec.py``). The module has three groups of functions:
 
-A *root* is one version of a graph. *Rules* are the time zone files that give a zone's offsets. A
-*doubted* index may have keys from other rules, and is checked at its next use. An *owner* is a set
-of cells with a heap, in which its larger values are stored.
+* ``restatement`` builds the write sets that the leader logs (``leader.py``).
+* ``restate_by`` corrects a graph in memory, on a server whose installed rules are not the leader's.
+* The searches (``has_old_values`` and the like) tell whether a graph is concerned at all. They read
+  bytes, and may find deleted values, too.
+
+A *root* is one version of a graph. A property's *cell* holds a number or a Boolean itself. For a
+date-time or a list, it has the tag ``OBJECT``, and the value's number in a *heap*, whose older
+values are stored in *pages*. An *owner* is a set of cells with its heap. A *doubted* index may have
+keys from other rules, and is checked at its next use.
 """
 
 import zlib
@@ -54,7 +62,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 _STEP_ROWS = 2_048  # tuning only; tests vary it from 1 to 16
 # In a heap of embeddings, a page of equally long values of this size or more is not searched.
 _EMBEDDING_BYTES_MIN = 256
-_TIMELESS = frozenset((str, int, float))
+_TIMELESS = frozenset((str, int, float))  # the types of list members that have no date-time in them
 
 
 class Restatement(NamedTuple):
@@ -156,6 +164,7 @@ def restate_by(root: Root, rules: ZoneRules) -> None:
     root.changes = root.changes.with_zone_rules(rules)
     stored = root.fork()
     keys = set()
+    # Without a schema, the writes leave the indexes alone.
     root.schema = Schema()
     try:
         for step in _restating_steps(stored, rules):
@@ -173,31 +182,36 @@ def _restating_steps(
     """Yield the writes that correct the values whose offsets differ by ``rules``."""
     for of_nodes in (True, False):
         table = root.node_columns if of_nodes else root.relationship_columns
-        concerned = {id(one.heap) for one in table.heap_owners() if _may_have(one, rules)}
+        suspect_heaps = {
+            id(one.heap) for one in table.heap_owners() if _may_have_old_values(one, rules)
+        }
         scan = root.scan_nodes if of_nodes else root.scan_relationships
         setting = SetNodeProperty if of_nodes else SetRelationshipProperty
-        start = 0 if concerned else None
+        start = 0 if suspect_heaps else None
         while start is not None:
             ids, start = scan(None, start, _STEP_ROWS)
             for key, owner, holders, numbers in _objects(root, ids, of_nodes):
-                if len(numbers) and id(owner.heap) in concerned:
-                    rows, values = _misread(owner.heap, numbers, rules)
+                if len(numbers) and id(owner.heap) in suspect_heaps:
+                    rows, values = _misread_values(owner.heap, numbers, rules)
                     if len(rows):
                         yield setting(holders[rows], key, values)
 
 
-def _may_have(owner: TaggedCells, rules: ZoneRules) -> bool:
+def _may_have_old_values(owner: TaggedCells, rules: ZoneRules) -> bool:
     """Whether a heap may have old values in the zones of ``rules``."""
     if not owner.counts[OBJECT]:
         return False
-    if owner.heap.count > max(owner.heap.parts()[1], 1):  # some of its values are in memory
+    _, first_in_memory, _ = owner.heap.parts()
+    if owner.heap.count > max(first_in_memory, 1):  # some of its values are in no page
         return True
     return any(old_zone_names(page.block.read()) & rules.keys() for page in _pages([owner]))
 
 
-def _misread(heap: Heap, numbers: IntArray, rules: ZoneRules) -> tuple[IntArray, Vector]:
+def _misread_values(heap: Heap, numbers: IntArray, rules: ZoneRules) -> tuple[IntArray, Vector]:
     """Find the values that may have other offsets by ``rules``. Returns their rows and them."""
-    if numbers.max() < heap.parts()[1] and (read := uncached_cells(heap, numbers)) is not None:
+    _, first_in_memory, _ = heap.parts()
+    # If all values are stored date-times, decode them in bulk by both rules, and compare.
+    if numbers.max() < first_in_memory and (read := uncached_cells(heap, numbers)) is not None:
         with reading_by(rules):
             meant = uncached_cells(heap, numbers)
         assert meant is not None
@@ -238,6 +252,7 @@ def _objects(
         return
     table = root.node_columns if of_nodes else root.relationship_columns
     slots = table.packing.slots(ids)
+    # A property's cells are in an array of their own, or among the sparse cells of the table.
     for key, column in table.arrays.items():
         if column.counts[OBJECT]:
             tags, cells = column.gather(slots)
@@ -304,6 +319,8 @@ def _pages(owners: Iterable[TaggedCells]) -> Iterator[ValuePage]:
     for owner in owners:
         if owner.counts[OBJECT]:
             for page in owner.heap.parts()[0]:
+                # Guess from the page's size whether it has only equally long lists of 4-byte
+                # floats.
                 width, rest = divmod(page.size - 5 * page.count - 4, page.count)
                 is_even = page.count > 1 and not rest and not width % 4
                 if not (owner.heap.packs and is_even and width >= _EMBEDDING_BYTES_MIN):

@@ -29,7 +29,7 @@ def test_what_was_just_said_is_left_out() -> None:
     assert log(**line) == {**line, "repeated": 1}
     for number in range(2 * REPEATED_MAX):
         log(event=number)
-    assert len(said._said) == REPEATED_MAX
+    assert len(said._recent) == REPEATED_MAX
     assert log(**line) == line
 
 
