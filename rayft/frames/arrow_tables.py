@@ -9,6 +9,11 @@ converted once a type that holds all of them is known (``arrow_types.py``).
 A column whose values have no type in common is a union in Arrow, and has objects in the other
 frames. Only ``table``, whose schema must be known in advance, makes strings of it: text stays as it
 is, and other values become JSON.
+
+A piece is one batch of one column, in one of three forms: an Arrow array, a list of Python values,
+or a ``WireColumn`` (a column as the server has sent it) of times, entities or maps. ``kind`` is an
+Arrow type throughout. For example, the batches ``[1, 2]`` and ``[2.5]`` are two pieces, whose
+joined type is ``double``. ``table`` then converts the first piece to that type.
 """
 
 import json
@@ -45,7 +50,7 @@ from rayft.graph.values.temporal.values import UNIX_EPOCH_ORDINAL, epoch_nanos
 
 Values = Sequence[Any]
 
-_TEXT, _WHOLE, _REAL = pa.string(), pa.int64(), pa.float64()
+_TEXT, _INT64, _FLOAT64 = pa.string(), pa.int64(), pa.float64()
 
 
 class ArrowColumns:
@@ -82,11 +87,11 @@ class ArrowColumns:
     def table(self) -> Any:
         """Return the rows that were added since ``drop_rows``, as a ``pyarrow.Table``."""
         columns = [
-            pa.chunked_array([_fitted(piece, kind) for piece in pieces], type=kind)
+            pa.chunked_array([_piece_as_array(piece, kind) for piece in pieces], type=kind)
             for pieces, kind in zip(self._pieces, map(storage_type, self.types), strict=True)
         ]
         for number, kind in enumerate(self.types):
-            if not _needs_values(kind):
+            if not _needs_original_values(kind):
                 self._pieces[number] = columns[number].chunks  # arrays are smaller than lists
         return pa.Table.from_arrays(columns, names=list(self._names))
 
@@ -119,20 +124,25 @@ class ArrowColumns:
         """
         pandas = needed("pandas")
         table = self.table()
-        changed = {}
+        exact_series = {}
         for number, (column, kind) in enumerate(zip(table.columns, self.types, strict=True)):
             if needs_objects(kind) or has_own_zones(kind):
                 # pandas finds the type of date-times that turn out to share their zone.
                 dtype = None if pa.types.is_timestamp(kind) else object
-                changed[number] = pandas.Series(self.objects(number, pandas_moment), dtype=dtype)
-            elif has_large_integers(kind) and column.type != _WHOLE:
-                changed[number] = pandas.Series(column.to_pylist(), dtype=object)
+                exact_series[number] = pandas.Series(
+                    self.objects(number, pandas_moment), dtype=dtype
+                )
+            elif has_large_integers(kind) and column.type != _INT64:
+                exact_series[number] = pandas.Series(column.to_pylist(), dtype=object)
             elif has_large_integers(kind) and column.null_count:
-                changed[number] = column.to_pandas(types_mapper={_WHOLE: pandas.Int64Dtype()}.get)
-        for number in changed:
+                exact_series[number] = column.to_pandas(
+                    types_mapper={_INT64: pandas.Int64Dtype()}.get
+                )
+        # Let Arrow convert the other columns, and then put the exact ones in their places.
+        for number in exact_series:
             table = table.set_column(number, self._names[number], pa.nulls(len(table)))
         frame = table.to_pandas()
-        for number, series in changed.items():
+        for number, series in exact_series.items():
             frame[self._names[number]] = series
         return frame
 
@@ -155,7 +165,8 @@ def needs_objects(kind: Any) -> bool:
     )
 
 
-def _needs_values(kind: Any) -> bool:
+def _needs_original_values(kind: Any) -> bool:
+    """Whether a column's pieces must be kept, because its Arrow array loses something."""
     return needs_objects(kind) or has_own_zones(kind)
 
 
@@ -173,19 +184,29 @@ def _with_unions(values: Values, kind: Any) -> Any:
         return _lists(values, kind, _with_unions)
     if pa.types.is_struct(kind):
         return _structs(values, kind, _with_unions)
-    numbers: dict[Any, int] = {}
-    codes = [numbers.setdefault(_variant(value), len(numbers)) for value in values]
+    # A sparse union has a full-length array for each member, with null in the rows of the others.
+    member_numbers: dict[Any, int] = {}
+    member_of_row = [
+        member_numbers.setdefault(_union_member_key(value), len(member_numbers)) for value in values
+    ]
     children = []
-    for number in numbers.values():
-        own = [value if code == number else None for value, code in zip(values, codes, strict=True)]
-        child = infer_type(own)
-        is_nested = pa.types.is_nested(child)
+    for number in member_numbers.values():
+        member_values = [
+            value if code == number else None
+            for value, code in zip(values, member_of_row, strict=True)
+        ]
+        member_type = infer_type(member_values)
+        is_nested = pa.types.is_nested(member_type)
         # No type holds a distant date-time with nanoseconds, so it becomes text.
-        children.append(_with_unions(own, child) if is_nested else _array(own, storage_type(child)))
-    return pa.UnionArray.from_sparse(pa.array(codes, pa.int8()), children)
+        children.append(
+            _with_unions(member_values, member_type)
+            if is_nested
+            else _array(member_values, storage_type(member_type))
+        )
+    return pa.UnionArray.from_sparse(pa.array(member_of_row, pa.int8()), children)
 
 
-def _variant(value: Any) -> Any:
+def _union_member_key(value: Any) -> Any:
     """Return a key that is the same for the values that share a member of a union."""
     if isinstance(value, (DateTime, Time)):
         return type(value), value.tzinfo is None, bool(value.nanosecond % 1_000)
@@ -198,26 +219,28 @@ def from_wire(column: WireColumn) -> Any:
         return column.values()
     if column.kind in (ColumnKind.TEMPORAL, ColumnKind.ENTITY, ColumnKind.MAP):
         return column
+    # ``valid`` is the bitmap of the rows that are not null. For lists, ``parts`` holds the offsets
+    # and then the elements.
     valid = None if column.valid is None else pa.py_buffer(column.valid)
     if column.kind is ColumnKind.LIST:
         elements = from_wire(column.parts[1])
-        own = [valid, pa.py_buffer(column.parts[0])]
+        list_buffers = [valid, pa.py_buffer(column.parts[0])]
         return pa.Array.from_buffers(
-            pa.list_(elements.type), column.count, own, children=[elements]
+            pa.list_(elements.type), column.count, list_buffers, children=[elements]
         )
     buffers = [None if part is None else pa.py_buffer(part) for part in column.parts]
     if column.kind is ColumnKind.FLOATS:
         size = len(column.parts[1]) // 8
-        numbers = pa.Array.from_buffers(_REAL, size, [None, buffers[1]])
-        kind = pa.list_(_REAL)
+        numbers = pa.Array.from_buffers(_FLOAT64, size, [None, buffers[1]])
+        kind = pa.list_(_FLOAT64)
         return pa.Array.from_buffers(kind, column.count, [valid, buffers[0]], children=[numbers])
     return pa.Array.from_buffers(_WIRE_TYPES[column.kind], column.count, [valid, *buffers])
 
 
 _WIRE_TYPES = {
     ColumnKind.BOOLEAN: pa.bool_(),
-    ColumnKind.INTEGER: _WHOLE,
-    ColumnKind.FLOAT: _REAL,
+    ColumnKind.INTEGER: _INT64,
+    ColumnKind.FLOAT: _FLOAT64,
     ColumnKind.STRING: _TEXT,
     ColumnKind.DATE: pa.date32(),
 }
@@ -228,6 +251,7 @@ def _entity_pieces(column: WireColumn) -> dict[str, Any]:
 
     The entry ``properties`` is itself a dictionary, with a piece for each key.
     """
+    # ``columns`` holds the ids, the other fields, and then one column for each of ``keys``.
     database, keys, columns = column.parts
     ids, *fields = map(from_wire, columns[: len(columns) - len(keys)])
     is_node = len(fields) + 1 == NODE_FIELDS
@@ -269,13 +293,13 @@ def _type_of_piece(piece: Any) -> Any:
         return pa.null()
     if pa.types.is_list(piece.type):
         return pa.list_(_type_of_piece(piece.values))
-    if piece.type != _WHOLE:
+    if piece.type != _INT64:
         return piece.type
     bounds = compute.min_max(piece)
     return integer_type(bounds["min"].as_py(), bounds["max"].as_py())
 
 
-def _fitted(piece: Any, kind: Any) -> Any:
+def _piece_as_array(piece: Any, kind: Any) -> Any:
     """Convert one piece of a column to an Arrow array of the storage type ``kind``."""
     if isinstance(piece, list):
         return _array(piece, kind)
@@ -285,7 +309,7 @@ def _fitted(piece: Any, kind: Any) -> Any:
         return _array(piece.values(), kind) if array is None else array
     if piece.type == kind:
         return piece
-    if piece.type == _WHOLE and kind == _REAL:
+    if piece.type == _INT64 and kind == _FLOAT64:
         return piece.cast(kind)
     return _array(piece.to_pylist(), kind)
 
@@ -303,13 +327,14 @@ def _struct_array(column: WireColumn, kind: Any) -> Any:
 
 
 def _struct_of_pieces(pieces: dict[str, Any], kind: Any, count: int) -> Any:
+    """Build an array of structs from a piece for each field. A missing field is null."""
     children = []
     for field in kind:
         piece = pieces.get(field.name, pa.nulls(count, field.type))
         if isinstance(piece, dict):
             children.append(_struct_of_pieces(piece, field.type, count))
         else:
-            children.append(_fitted(piece, field.type))
+            children.append(_piece_as_array(piece, field.type))
     return pa.StructArray.from_arrays(children, fields=list(kind))
 
 
@@ -350,21 +375,22 @@ def _lists(values: Values, kind: Any, convert: Callable[[Values, Any], Any]) -> 
 def _members(value: Any) -> Values:
     if value is None:
         return ()
-    found: Values = value.to_native() if type(value) is NumberVector else value
-    return found
+    members: Values = value.to_native() if type(value) is NumberVector else value
+    return members
 
 
 def _structs(values: Values, kind: Any, convert: Callable[[Values, Any], Any]) -> Any:
     """Build an array of structs. ``convert`` converts the values of each field."""
     children = []
     for field in kind:
-        cells = [None if v is None else _cell(v, field.name) for v in values]
+        cells = [None if v is None else _field_value(v, field.name) for v in values]
         children.append(convert(cells, field.type))
     missing = pa.array([value is None for value in values], pa.bool_())
     return pa.StructArray.from_arrays(children, names=[field.name for field in kind], mask=missing)
 
 
-def _cell(value: Any, name: str) -> Any:
+def _field_value(value: Any, name: str) -> Any:
+    """One field of a map, or of a value that becomes a struct; None if it has no such field."""
     if type(value) is dict:
         return value.get(name)
     fields = fields_of(type(value)) or {}

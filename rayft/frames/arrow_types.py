@@ -46,6 +46,8 @@ from rayft.graph.values.temporal.values import (
 # A double holds every integer up to this size.
 EXACT_INTEGER_MAX = 2**53
 
+# Arrow types that no real column has serve as markers in inferred types. These two mark integers
+# that a double would round, and mixed values.
 _LARGE_INTEGER = pa.decimal128(19, 0)
 _MIXED = pa.large_string()
 # Date-times that are mixed only because no unit has both their years and their digits.
@@ -101,10 +103,10 @@ def fields_of(kind: type) -> Mapping[str, Callable[[Any], Any]] | None:
 
 def infer_type(values: Sequence[Any]) -> Any:
     """Infer the type that can hold all the values of a column."""
-    kinds = dict.fromkeys(map(type, values))
-    kinds.pop(type(None), None)
-    found = (_infer_of_kind(kind, [v for v in values if type(v) is kind]) for kind in kinds)
-    return reduce(join_types, found, pa.null())
+    classes = dict.fromkeys(map(type, values))
+    classes.pop(type(None), None)
+    types = (_infer_of_kind(kind, [v for v in values if type(v) is kind]) for kind in classes)
+    return reduce(join_types, types, pa.null())
 
 
 def integer_type(least: int, greatest: int) -> Any:
@@ -253,6 +255,7 @@ def mixed_paths(inferred: Any, name: str, *, with_times: bool = True) -> list[st
 
 
 def _leaves(kind: Any, path: str) -> Iterator[tuple[str, Any]]:
+    """Yield the path and the type of each member that is neither a list nor a struct."""
     if pa.types.is_list(kind):
         yield from _leaves(kind.value_type, f"{path}[]")
     elif pa.types.is_struct(kind):

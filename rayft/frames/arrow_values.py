@@ -58,6 +58,7 @@ def array_values(array: Any, leaf_values: Callable[[Any], list[Any]] | None = No
     if types.is_dictionary(kind):
         return values(array.dictionary.take(array.indices))
     if types.is_map(kind):
+        # A map array is a flat array of entries, and the offsets at which each map begins.
         bounds = array.offsets.to_pylist() if len(array) else [0]
         keys, items = map(values, array.values[bounds[0] : bounds[-1]].flatten())
         entries = zip(keys, items, strict=True)
@@ -69,7 +70,8 @@ def array_values(array: Any, leaf_values: Callable[[Any], list[Any]] | None = No
         pairs = zip(lengths, accumulate(length or 0 for length in lengths), strict=True)
         return [None if length is None else members[end - length : end] for length, end in pairs]
     if types.is_struct(kind):
-        names, fields = [field.name for field in kind], [*map(values, array.flatten())]
+        names = [field.name for field in kind]
+        fields = [*map(values, array.flatten())]
         rows = zip(array.is_valid().to_pylist(), *fields, strict=True)
         return [dict(zip(names, row, strict=True)) if valid else None for valid, *row in rows]
     return leaf_values(array) if leaf_values else _leaf_values(array)
@@ -81,7 +83,7 @@ def _leaf_values(array: Any) -> list[Any]:
     if types.is_float16(kind):
         return array_values(array.cast(arrow.float64()))
     if types.is_decimal(kind):
-        return _each(decimal_value, array.to_pylist())
+        return _convert_each(decimal_value, array.to_pylist())
     if types.is_temporal(kind):
         return _temporal_values(array)
     is_number = types.is_integer(kind) or types.is_floating(kind)
@@ -92,7 +94,7 @@ def _temporal_values(array: Any) -> list[Any]:
     types = arrow.types
     kind = array.type
     if types.is_interval(kind):
-        return _each(
+        return _convert_each(
             lambda one: driver.Duration(
                 months=one.months, days=one.days, nanoseconds=one.nanoseconds
             ),
@@ -100,7 +102,7 @@ def _temporal_values(array: Any) -> list[Any]:
         )
     if types.is_date(kind):
         days = array.cast(arrow.date32(), safe=False).view(arrow.int32()).to_pylist()
-        return _each(lambda day: date_of_ordinal(UNIX_EPOCH_ORDINAL + day), days)
+        return _convert_each(lambda day: date_of_ordinal(UNIX_EPOCH_ORDINAL + day), days)
     counts = array.view(arrow.int32() if kind.bit_width == 32 else arrow.int64()).to_pylist()
     if types.is_timestamp(kind):
         return moments(counts, kind.unit, kind.tz or "")
@@ -111,8 +113,8 @@ def _temporal_values(array: Any) -> list[Any]:
 
 def moments(counts: Counts, unit: str, zone: str) -> list[Any]:
     """Convert counts of ``unit`` since 1970 to datetimes, which are local without a ``zone``."""
-    found = parse_zone("Z" if zone == "UTC" else zone) if zone else None
-    return _of_nanos(partial(date_time_of_instant, zone=found), counts, unit)
+    parsed_zone = parse_zone("Z" if zone == "UTC" else zone) if zone else None
+    return _of_nanos(partial(date_time_of_instant, zone=parsed_zone), counts, unit)
 
 
 def durations(counts: Counts, unit: str) -> list[Any]:
@@ -134,10 +136,11 @@ def decimal_value(number: Decimal) -> int | float | Decimal:
 
 
 def _of_nanos(convert: Callable[[int], Any], counts: Counts, unit: str) -> list[Any]:
+    """Scale counts of ``unit`` to nanoseconds, and pass each to ``convert``."""
     factor = NANOS[unit]
-    return _each(lambda count: convert(count * factor), counts)
+    return _convert_each(lambda count: convert(count * factor), counts)
 
 
-def _each(convert: Callable[[Any], Any], values: Iterable[Any]) -> list[Any]:
+def _convert_each(convert: Callable[[Any], Any], values: Iterable[Any]) -> list[Any]:
     convert = cache(convert)  # columns repeat their values
     return [None if value is None else convert(value) for value in values]

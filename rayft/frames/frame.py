@@ -6,6 +6,9 @@ function for each column, which converts a range of rows to graph values on dema
 A missing value is ``None``. The frame's own library defines which values are missing: pandas counts
 NaN among them, while polars and Arrow distinguish null from NaN. None of these libraries is
 imported before a program has passed one of its frames.
+
+For example, ``Frame.of([{"a": 1}, {"a": 2}]).cells("a", 0, 2)`` is ``[1, 2]``. Where it can, a
+reader returns ``TypedCells``, a column in the engine's own arrays, instead of a list.
 """
 
 import os
@@ -77,9 +80,9 @@ class Frame(Struct, frozen=True):
     @classmethod
     def of(cls, frame: Any) -> Frame:
         """Wrap a frame, computing a lazy one. Raises ``FrameError`` for any other object."""
-        if _library(frame, ("ray.Dataset",)):
+        if _library_among(frame, ("ray.Dataset",)):
             return cls._of_blocks(frame.iter_batches(batch_size=None, batch_format="pyarrow"))
-        library = _library(frame, _FRAME_CLASSES)
+        library = _library_among(frame, _FRAME_CLASSES)
         if library == "pandas":
             columns = _pandas_columns(frame)
             count = len(frame)
@@ -149,16 +152,16 @@ def _row_cells(cells: Sequence[Any]) -> Sequence[Any]:
 
 def is_frame(value: Any) -> bool:
     """Whether a value is a frame of pandas, polars or Arrow."""
-    return bool(_library(value, _FRAME_CLASSES))
+    return bool(_library_among(value, _FRAME_CLASSES))
 
 
 def _is_series(value: Any) -> bool:
-    return bool(_library(value, ("pandas.Series", *_SERIES_CLASSES)))
+    return bool(_library_among(value, ("pandas.Series", *_SERIES_CLASSES)))
 
 
 def series_values(value: Any) -> list[Any] | None:
     """Return the values of a polars Series or an Arrow array, and ``None`` for anything else."""
-    library = _library(value, _SERIES_CLASSES)
+    library = _library_among(value, _SERIES_CLASSES)
     read = _polars_values if library == "polars" else _arrow_values
     return list(read(value, 0, len(value))) if library else None
 
@@ -169,7 +172,7 @@ def cell_value(cell: Any) -> Any:
         return os.fsdecode(cell)
     if isinstance(cell, Decimal):
         return arrow_values.decimal_value(cell)
-    return str(cell) if _library(cell, _TEXT_CLASSES) else cell
+    return str(cell) if _library_among(cell, _TEXT_CLASSES) else cell
 
 
 def fields_as_map(value: Any) -> Any:
@@ -188,7 +191,7 @@ def _field_names(kind: type) -> tuple[str, ...] | None:
     return None if issubclass(kind, Mapping) else tuple(field.name for field in fields(kind))
 
 
-def _library(value: Any, classes: tuple[str, ...]) -> str:
+def _library_among(value: Any, classes: tuple[str, ...]) -> str:
     """Return the library's name if ``value`` is an instance of one of ``classes``, else ""."""
     return _library_of_class(value.__class__, classes)
 
@@ -249,24 +252,24 @@ def _arrow_values(column: Any, start: int, stop: int) -> Sequence[Any]:
 
 
 def _polars_values(series: Any, start: int, stop: int) -> Sequence[Any]:
-    some = series.slice(start, stop - start)
-    if str(some.dtype) in ("Object", "Int128", "UInt128"):  # Arrow has no such types
-        return [cell_value(cell) for cell in some.to_list()]
-    if some.dtype.is_nested():  # polars 1 exports a slice of an Array with nulls wrongly
-        some = some.gather(np.arange(len(some)))
-    return arrow_values.array_cells(some.to_arrow())
+    part = series.slice(start, stop - start)
+    if str(part.dtype) in ("Object", "Int128", "UInt128"):  # Arrow has no such types
+        return [cell_value(cell) for cell in part.to_list()]
+    if part.dtype.is_nested():  # polars 1 exports a slice of an Array with nulls wrongly
+        part = part.gather(np.arange(len(part)))
+    return arrow_values.array_cells(part.to_arrow())
 
 
 def _pandas_columns(frame: Any) -> Columns:
     """Return a frame's index levels and columns, without levels that repeat a column."""
-    own = [(_column_name(name), series) for name, series in frame.items()]
-    columns = dict(own)  # set_index(drop=False) leaves a copy of the index among them
+    data_columns = [(_column_name(name), series) for name, series in frame.items()]
+    columns = dict(data_columns)  # set_index(drop=False) leaves a copy of the index among them
     levels = [
         (name, series)
         for name, series in _index_levels(frame.index)
         if not (name in columns and _are_equal(series, columns[name]))
     ]
-    return [(name, partial(_pandas_values, series)) for name, series in (*levels, *own)]
+    return [(name, partial(_pandas_values, series)) for name, series in (*levels, *data_columns)]
 
 
 def _are_equal(series: Any, other: Any) -> bool:
@@ -292,27 +295,30 @@ def _column_name(name: Any) -> str:
 
 
 def _pandas_values(series: Any, start: int, stop: int) -> Sequence[Any]:
-    some = series.iloc[start:stop]
-    if (vector := pandas_vector(some)) is not None:
+    part = series.iloc[start:stop]
+    if (vector := pandas_vector(part)) is not None:
         return TypedCells(vector)
-    dtype = some.dtype
+    dtype = part.dtype
     if dtype.name == "category":
-        codes = some.cat.codes.tolist()
+        # Convert each category that occurs once. The code -1 is a missing value.
+        codes = part.cat.codes.tolist()
         used = list(set(codes) - {-1})
         categories = _pandas_values(dtype.categories.take(used).to_series(), 0, len(used))
         return list(map(dict(zip(used, categories, strict=True)).get, codes))
     if hasattr(dtype, "pyarrow_dtype"):
-        values = arrow_values.array_values(some.array.__arrow_array__())
-    elif dtype.kind in "mM" and hasattr(some.array, "asi8"):
-        return _pandas_times(some)
+        values = arrow_values.array_values(part.array.__arrow_array__())
+    # NumPy's kinds "m" and "M" are durations and date-times.
+    elif dtype.kind in "mM" and hasattr(part.array, "asi8"):
+        return _pandas_times(part)
     else:
-        values = some.tolist()
-    for row in np.flatnonzero(some.isna().to_numpy(dtype=bool)).tolist():
+        values = part.tolist()
+    for row in np.flatnonzero(part.isna().to_numpy(dtype=bool)).tolist():
         values[row] = None
     return values if _PLAIN.issuperset(map(type, values)) else list(map(cell_value, values))
 
 
 def _pandas_times(series: Any) -> list[Any]:
+    """Convert a column of durations or date-times from the integers that pandas stores."""
     array = series.array
     pairs = zip(array.asi8.tolist(), array.isna().tolist(), strict=True)
     counts = [None if is_missing else count for count, is_missing in pairs]
@@ -322,4 +328,5 @@ def _pandas_times(series: Any) -> list[Any]:
     name = "UTC" if is_plain_utc(zone) else zone_name(zone)
     if zone is None or is_plain_utc(zone) or name not in (None, "UTC"):
         return arrow_values.moments(counts, array.unit, name or "")
+    # The zone has no usable name, so pandas' own objects are converted later.
     return list(series.tolist())

@@ -15,20 +15,20 @@ from rayft.graph.values.lazy_driver import driver
 
 def entities_in(values: Iterable[Any]) -> list[Node | Relationship]:
     """Collect the distinct nodes and relationships in the values, at any depth, in order."""
-    found: dict[Node | Relationship, None] = {}
+    entities: dict[Node | Relationship, None] = {}
     for outermost in values:
-        waiting = [outermost]
-        while waiting:
-            value = waiting.pop()
+        stack = [outermost]
+        while stack:
+            value = stack.pop()
             if isinstance(value, (Node, Relationship)):
-                found[value] = None
+                entities[value] = None
             elif isinstance(value, Path):
-                waiting += reversed([*value.nodes, *value.relationships])
+                stack += reversed([*value.nodes, *value.relationships])
             elif isinstance(value, Mapping):
-                waiting += reversed([*value.values()])
+                stack += reversed([*value.values()])
             elif isinstance(value, list):
-                waiting += reversed(value)
-    return list(found)
+                stack += reversed(value)
+    return list(entities)
 
 
 def networkx_graph(entities: Iterable[Node | Relationship], *, flat: bool) -> Any:
@@ -49,12 +49,17 @@ def networkx_graph(entities: Iterable[Node | Relationship], *, flat: bool) -> An
 
 
 def _attributes(entity: Node | Relationship, flat: bool, name: str, value: Any) -> dict[str, Any]:
+    """An entity's properties, and its labels or type as the attribute ``name``.
+
+    A property that is also called ``name`` gets an underscore appended.
+    """
     properties = entity.properties.items()
-    found = {f"{k}_" if k == name else k: _flat(one) if flat else one for k, one in properties}
-    return {**found, name: value}
+    attributes = {f"{k}_" if k == name else k: _flat(one) if flat else one for k, one in properties}
+    return {**attributes, name: value}
 
 
 def _flat(value: Any) -> Any:
+    """Convert a value to a number, a Boolean or a text. A list or a map becomes JSON."""
     plain = _plain(value)
     return json.dumps(plain, ensure_ascii=False) if isinstance(plain, (list, dict)) else plain
 

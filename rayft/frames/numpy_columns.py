@@ -3,6 +3,9 @@
 A column is a matrix if its values are lists of numbers of one length. Bolt sends every float of a
 list with 64 bits, so the stored precision is inferred by the store's own rule: float32 if that
 holds all numbers exactly. A VECTOR has its own type.
+
+``numpy_columns`` implements ``Result.to_numpy``. A column of embeddings such as ``[[0.5, 1.0],
+[2.0, 0.25]]`` becomes a 2 x 2 array of float32.
 """
 
 from collections.abc import Sequence
@@ -42,9 +45,9 @@ class ListSurvey:
         rows: Array = compute.list_flatten(column).to_numpy().astype(dtype).reshape(-1, length)
         if not column.null_count:
             return rows
-        whole = np.full((len(column), length), np.nan, dtype)
-        whole[column.is_valid().to_numpy()] = rows
-        return whole
+        with_nulls = np.full((len(column), length), np.nan, dtype)
+        with_nulls[column.is_valid().to_numpy()] = rows
+        return with_nulls
 
 
 def _has_number_lists(column: Any) -> bool:
@@ -72,16 +75,16 @@ def numpy_columns(columns: ArrowColumns) -> dict[str, Array]:
     surveys = [ListSurvey() for _ in columns.types]
     survey_lists(columns, surveys)
     table = columns.table()
-    found = {}
+    arrays = {}
     for number, (survey, kind) in enumerate(zip(surveys, columns.types, strict=True)):
         name = table.column_names[number]
         column = table[name]
         if needs_objects(kind):
-            found[name] = np.fromiter(columns.objects(number), object, len(column))
+            arrays[name] = np.fromiter(columns.objects(number), object, len(column))
         elif (matrix := survey.matrix(column)) is not None:
-            found[name] = matrix
+            arrays[name] = matrix
         elif pa.types.is_nested(column.type) or (column.null_count and has_large_integers(kind)):
-            found[name] = np.fromiter(column.to_pylist(), object, len(column))
+            arrays[name] = np.fromiter(column.to_pylist(), object, len(column))
         else:
-            found[name] = column.to_numpy().copy()
-    return found
+            arrays[name] = column.to_numpy().copy()
+    return arrays

@@ -70,6 +70,7 @@ def pandas_moment(value: DateTime) -> Any:
 
 
 def _zone(value: DateTime) -> tzinfo | None:
+    """A date-time's zone as Python's ``tzinfo``: by name if it is installed, else by offset."""
     if (offset := offset_seconds(value)) is None:
         return None
     name = zone_name(value.tzinfo)

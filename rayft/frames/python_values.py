@@ -53,7 +53,7 @@ def plain(value: Any) -> Any:
     if kind in _PLAIN:
         return value
     if kind is native.date:
-        return _day(value)
+        return _driver_date(value)
     if kind is list or kind is tuple:
         is_plain = _PLAIN.issuperset(map(type, value))
         return list(value) if is_plain else [plain(item) for item in value]
@@ -77,7 +77,7 @@ _PLAIN = frozenset((type(None), bool, int, float, str, bytes, bytearray))
 
 # Cached, because dates repeat and are slow to construct.
 @lru_cache(maxsize=50_000)
-def _day(value: native.date) -> driver.Date:
+def _driver_date(value: native.date) -> driver.Date:
     return driver.Date.from_native(value)
 
 
@@ -98,6 +98,7 @@ def _of_numpy(value: Any) -> Any:
     """Convert a NumPy array to a list, and a NumPy scalar to a Python value."""
     kind = value.dtype.kind
     fields = value.dtype.names
+    # NumPy's kinds "m" and "M" are durations and date-times. ``fields`` marks a record array.
     if kind not in "mM" and not fields:
         return plain((value.astype("float64") if kind == "f" else value).tolist())
     if value.ndim:

@@ -134,12 +134,12 @@ def _side_by_side(
 
 def id_array(ids: Any) -> Array:
     """Convert node ids to an int64 array. Raises ``TypeError`` for non-integers, such as a mask."""
-    found = np.asarray(ids)
-    if found.size and found.dtype.kind not in "iu":
+    array = np.asarray(ids)
+    if array.size and array.dtype.kind not in "iu":
         raise TypeError(
             f"nodes must be given as a list or array of their id(n), not as {ids!r:.60}"
         )
-    return found.astype("<i8", copy=False)
+    return array.astype("<i8", copy=False)
 
 
 def defaults_of(features: Features) -> dict[str, Any]:
@@ -152,7 +152,11 @@ def defaults_of(features: Features) -> dict[str, Any]:
 def filled_feature(
     name: str, default: Any, entity: str, ids: Array, is_present: Array, pages: Sequence[Array]
 ) -> Array:
-    """Concatenate the pages of a property's values, and fill missing values with ``default``."""
+    """Concatenate the pages of a property's values, and fill missing values with ``default``.
+
+    ``is_present`` says which of ``ids`` have the property, and ``pages`` hold just their values, in
+    batches. ``entity`` is "node" or "relationship", for messages. Raises ``FrameError``.
+    """
     if len({page.shape[1:] for page in pages}) > 1:
         raise FrameError(
             f"the values of {name!r} differ in length, but all values of a feature must have the "
@@ -179,7 +183,8 @@ def filled_feature(
     keeps_type = values.dtype.kind == "f" and filler.dtype != object
     dtype = values.dtype if keeps_type else np.result_type(values.dtype, filler.dtype)
     whole = np.empty((len(ids), *values.shape[1:]), dtype)
-    whole[is_present], whole[~is_present] = values, filler
+    whole[is_present] = values
+    whole[~is_present] = filler
     return whole
 
 
@@ -204,7 +209,7 @@ def subgraph_of(
 def _features_of(
     entities: Mapping[int, Node | Relationship], entity: str, ids: Array, features: Features
 ) -> dict[str, Array]:
-    found = {}
+    arrays = {}
     rows = [entities[i].properties if i in entities else {} for i in ids.tolist()]
     for name, default in defaults_of(features).items():
         is_present = np.array([name in row for row in rows], np.bool_)
@@ -215,5 +220,5 @@ def _features_of(
             raise FrameError(
                 f"{name!r} {error}, but all values of a feature must have the same length"
             ) from None
-        found[name] = filled_feature(name, default, entity, ids, is_present, pages)
-    return found
+        arrays[name] = filled_feature(name, default, entity, ids, is_present, pages)
+    return arrays

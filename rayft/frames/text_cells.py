@@ -5,6 +5,10 @@ column at once, with Arrow and NumPy, so that an import needs no Python string f
 
 Arrays are made from buffers, because ``pyarrow.array`` imports pandas. That would take longer than
 the import of a small file.
+
+Arrow stores ``["ab", None, "c"]`` as the bytes ``abc``, the offsets ``[0, 2, 2, 3]``, and a bitmap
+of the nulls. ``buffers`` is the pair (offsets, bytes). A *mask* is a NumPy array with a Boolean for
+each row, and a *blank* is any white space.
 """
 
 import re
@@ -30,6 +34,7 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 # The characters that ``str.strip`` removes.
 BLANKS: Final = "".join(filter(str.isspace, map(chr, range(0x3001))))
+# For each byte value, whether a blank may begin with it, and whether one may end with it.
 _FIRSTS_OF_BLANKS: Final = np.isin(np.arange(256), [one.encode()[0] for one in BLANKS])
 _LASTS_OF_BLANKS: Final = np.isin(np.arange(256), [one.encode()[-1] for one in BLANKS])
 _DIGITS_TO_ZEROS: Final = bytes.maketrans(b"123456789", b"0" * 9)
@@ -85,6 +90,7 @@ class TextCells(TypedCells):
 
     @staticmethod
     def joined(parts: Sequence[Any]) -> TextCells:
+        """Concatenate several columns of texts."""
         masks = [np.zeros(len(p), np.bool_) if p.quoted is None else p.quoted for p in parts]
         return TextCells(arrow.concat_arrays([p.array for p in parts]), np.concatenate(masks))
 
@@ -109,7 +115,7 @@ class TextCells(TypedCells):
 
     def __getitem__(self, rows: Any) -> Any:
         if isinstance(rows, slice):
-            return self._part(self.array[rows], rows)
+            return self._with_rows(self.array[rows], rows)
         row = range(len(self))[rows]
         offsets, data = self.buffers
         text = data[offsets[row] : offsets[row + 1]].tobytes().decode("utf-8", "surrogatepass")
@@ -124,6 +130,7 @@ class TextCells(TypedCells):
 
     @cached_property
     def nulls(self) -> BoolArray:
+        """A mask of the null cells."""
         has_nulls = self.array.null_count
         return arrow_bits(self.array.is_null()) if has_nulls else np.zeros(len(self), np.bool_)
 
@@ -136,10 +143,11 @@ class TextCells(TypedCells):
     def take(self, kept: Any) -> TextCells:
         """Return the rows that a mask or an array of indices selects."""
         if kept.dtype != np.bool_:
-            return self._part(self.array.take(from_numbers(kept)), kept)
-        return self if kept.all() else self._part(self.array.filter(_mask(kept)), kept)
+            return self._with_rows(self.array.take(from_numbers(kept)), kept)
+        return self if kept.all() else self._with_rows(self.array.filter(_mask(kept)), kept)
 
-    def _part(self, array: Any, rows: Any) -> TextCells:
+    def _with_rows(self, array: Any, rows: Any) -> TextCells:
+        """Wrap ``array``, which holds the selected ``rows``, with their part of ``quoted``."""
         return TextCells(array, None if self.quoted is None else self.quoted[rows])
 
     def replaced(self, rows: BoolArray, others: TextCells) -> TextCells:
@@ -147,6 +155,7 @@ class TextCells(TypedCells):
         return TextCells(compute.if_else(_mask(rows), others.array, self.array))
 
     def with_nulls(self, nulls: BoolArray) -> TextCells:
+        """Return the column with the masked rows set to null."""
         if not nulls.any():
             return self
         return self.replaced(nulls, TextCells(arrow.nulls(len(self), self.array.type)))
@@ -160,39 +169,48 @@ class TextCells(TypedCells):
         is_large = _HASHED_ROWS_MAX < len(self) < 2**31 and not self.array.null_count
         if not is_large or 2 * len(self[:_SAMPLE_ROWS].distinct()[0]) < _SAMPLE_ROWS:
             return self._dictionary()
-        firsts = _first_rows(text_hashes(*self.buffers))
+        # Take each row's first row with the same hash for its first occurrence. Then compare the
+        # texts, and group the rows for which that was wrong again.
+        first_rows = _first_rows(text_hashes(*self.buffers))
         parts = (slice(at, at + _HASHED_ROWS_MAX) for at in range(0, len(self), _HASHED_ROWS_MAX))
-        differ = [compute.not_equal(self.take(firsts[one]).array, self.array[one]) for one in parts]
-        if len(collided := np.flatnonzero(arrow_bits(arrow.concat_arrays(differ)))):
-            places = self.take(collided)._dictionary()[1]
-            firsts[collided] = collided[np.unique(places, return_index=True)[1]][places]
-        is_first = firsts == np.arange(len(self), dtype=np.int32)
-        places = (is_first.cumsum(dtype=np.int32) - 1)[firsts].astype(np.int64)
-        return TextCells(self.take(is_first).array), places
+        differences = [
+            compute.not_equal(self.take(first_rows[one]).array, self.array[one]) for one in parts
+        ]
+        if len(collided := np.flatnonzero(arrow_bits(arrow.concat_arrays(differences)))):
+            indexes = self.take(collided)._dictionary()[1]
+            first_rows[collided] = collided[np.unique(indexes, return_index=True)[1]][indexes]
+        # Number the first occurrences, and give each row the number of its own.
+        is_first = first_rows == np.arange(len(self), dtype=np.int32)
+        indexes = (is_first.cumsum(dtype=np.int32) - 1)[first_rows].astype(np.int64)
+        return TextCells(self.take(is_first).array), indexes
 
     def _dictionary(self) -> tuple[TextCells, IntArray]:
         """Compute the result of ``distinct`` with Arrow's hash table."""
-        found = self.array.dictionary_encode("encode")
-        places = np.frombuffer(found.indices.buffers()[1], np.int32, len(self))
-        return TextCells(found.dictionary), places.astype(np.int64)
+        encoded = self.array.dictionary_encode("encode")
+        places = np.frombuffer(encoded.indices.buffers()[1], np.int32, len(self))
+        return TextCells(encoded.dictionary), places.astype(np.int64)
 
     @cached_property
     def is_padded(self) -> bool:
         """Whether a cell begins or ends with a blank."""
         offsets, data = self.buffers
+        # No blank is possible if all bytes are visible ASCII. Others are negative as int8.
         if not len(data) or data.view(np.int8).min() > ord(" "):
             return False
         lasts = data.take(offsets[1:] - 1, mode="clip")
-        some = self.take(_FIRSTS_OF_BLANKS.take(self._firsts) | _LASTS_OF_BLANKS.take(lasts))
-        return len(some) > 0 and len(some._stripped().buffers[1]) < len(some.buffers[1])
+        suspects = self.take(
+            _FIRSTS_OF_BLANKS.take(self._first_bytes) | _LASTS_OF_BLANKS.take(lasts)
+        )
+        return len(suspects) > 0 and len(suspects._stripped().buffers[1]) < len(suspects.buffers[1])
 
     @cached_property
-    def _firsts(self) -> Bytes:
+    def _first_bytes(self) -> Bytes:
         """The first byte of each cell. That of an empty one is arbitrary."""
         offsets, data = self.buffers
         return data.take(offsets[:-1], mode="clip") if len(data) else np.zeros(len(self), np.uint8)
 
     def stripped(self) -> TextCells:
+        """Return the column without blanks around its cells."""
         return self._stripped() if self.is_padded else self
 
     def _stripped(self) -> TextCells:
@@ -207,6 +225,7 @@ class TextCells(TypedCells):
         return list_sizes(parts), TextCells(parts.flatten())
 
     def without_suffix(self, suffix: str) -> TextCells:
+        """Remove ``suffix`` from each cell that ends with it."""
         may_have = suffix.encode()[0] in self.buffers[1].tobytes()
         if not (may_have and (has_it := compute.ends_with(self.array, suffix)).true_count):
             return self
@@ -218,8 +237,8 @@ class TextCells(TypedCells):
 
         A filter on first bytes and lengths rules most columns out before any comparison.
         """
-        values, sizes = _value_set(frozenset(texts))
-        if not (sizes.take(self._firsts) >> (self.lengths & 63) & 1).any():
+        values, length_bits = _value_set(frozenset(texts))
+        if not (length_bits.take(self._first_bytes) >> (self.lengths & 63) & 1).any():
             return np.zeros(len(self), np.bool_)
         return arrow_bits(compute.is_in(self.array, values))
 
@@ -231,9 +250,10 @@ class TextCells(TypedCells):
     def are_numerals(self, digits_max: int) -> bool:
         """Whether each cell is a number of only digits, without leading zeros."""
         sizes = self.lengths
+        # Subtracting "0" wraps around, so only digits give at most 9.
         are_digits = (self.buffers[1] - np.uint8(ord("0"))).max(initial=0) <= 9
         fit = are_digits and sizes.min() > 0 and sizes.max() <= digits_max
-        return bool(fit) and not ((self._firsts == ord("0")) & (sizes > 1)).any()
+        return bool(fit) and not ((self._first_bytes == ord("0")) & (sizes > 1)).any()
 
     def matching(self, pattern: re.Pattern[str]) -> BoolArray:
         """Return a mask of the cells that match as a whole.
@@ -251,9 +271,9 @@ def _value_set(texts: frozenset[str]) -> tuple[Any, IntArray]:
     For each possible first byte, the filter has a bit for each length of such a text, modulo 64.
     """
     cells = TextCells(from_buffers(*in_utf8(list(texts))))
-    sizes = np.full(256, "" in texts, np.int64)
-    np.bitwise_or.at(sizes, cells._firsts, 1 << (cells.lengths & 63))
-    return cells.array, sizes
+    length_bits = np.full(256, "" in texts, np.int64)
+    np.bitwise_or.at(length_bits, cells._first_bytes, 1 << (cells.lengths & 63))
+    return cells.array, length_bits
 
 
 def _first_rows(hashes: IntArray) -> Any:
@@ -275,6 +295,7 @@ def _first_rows(hashes: IntArray) -> Any:
 
 
 def _mask(rows: BoolArray) -> Any:
+    """Convert a NumPy mask to an Arrow array of Booleans."""
     bits = arrow.py_buffer(np.packbits(rows, bitorder="little"))
     return arrow.Array.from_buffers(arrow.bool_(), len(rows), [None, bits])
 

@@ -38,19 +38,24 @@ def fingerprints(offsets: IntArray, data: Bytes, count: int) -> IntArray:
     for first in range(0, len(offsets) - 1, _ROWS):
         bounds = offsets[first : first + _ROWS + 1]
         sizes = np.diff(bounds)
-        long = np.flatnonzero(sizes > _BYTES_MAX)
-        sizes[long] = 0
+        long_rows = np.flatnonzero(sizes > _BYTES_MAX)
+        sizes[long_rows] = 0
         width = int(sizes.max(initial=1) + 7) // 8
-        some = data[bounds[0] : bounds[-1]]
+        batch_bytes = data[bounds[0] : bounds[-1]]
         # Each word is mixed reversibly, and one beyond the end of its text stays 0.
-        words = padded_rows(some, bounds[:-1] - bounds[0], sizes, 8 * width).view(np.uint64)
+        words = padded_rows(batch_bytes, bounds[:-1] - bounds[0], sizes, 8 * width).view(np.uint64)
         words ^= words >> _HALF
-        spans = list(zip(bounds[long].tolist(), bounds[long + 1].tolist(), strict=True))
-        for variant, found in enumerate(hashes[:, first : first + _ROWS]):
-            inner, outer = _KEYS[variant, :2, :width] | np.uint64(1)
-            mixed = words * inner
+        spans = list(zip(bounds[long_rows].tolist(), bounds[long_rows + 1].tolist(), strict=True))
+        for variant, batch_hashes in enumerate(hashes[:, first : first + _ROWS]):
+            # The multipliers are made odd, so that multiplying loses no bits.
+            first_factors, second_factors = _KEYS[variant, :2, :width] | np.uint64(1)
+            mixed = words * first_factors
             mixed ^= mixed >> _HALF
-            np.add(np.einsum("ij,j", mixed, outer), _KEYS[variant, 2].take(sizes), out=found)
+            np.add(
+                np.einsum("ij,j", mixed, second_factors),
+                _KEYS[variant, 2].take(sizes),
+                out=batch_hashes,
+            )
             texts = (data[start:stop].tobytes() + bytes(variant) for start, stop in spans)
-            found.view(np.int64)[long] = list(map(hash, texts))
+            batch_hashes.view(np.int64)[long_rows] = list(map(hash, texts))
     return hashes.view(np.int64)

@@ -5,6 +5,10 @@ wrapped in ``TypedCells``, so that other code can treat it as a sequence.
 
 For a column of any other type, these functions return None. The caller then converts it cell by
 cell (``arrow_values.py``).
+
+A ``Vector`` is the engine's column of values: an array of one ``Kind``, and a mask ``valid`` (or
+``present``) of the rows that are not null. ``arrow_vector`` and ``pandas_vector`` are the entry
+points. A *moment* is a date or a date-time.
 """
 
 from collections.abc import Iterator, Sequence
@@ -136,6 +140,7 @@ def _pandas_float_lists(series: Any) -> Vector | None:
         lists = float_lists(cells)
         return None if lists is None else FloatLists(lists.matrix, present)
     (shape, typecode), *others = {(cell.shape, cell.dtype.char) for cell in cells}
+    # "e", "f" and "d" are NumPy's codes for floats of 16, 32 and 64 bits.
     if others or typecode not in "efd" or len(shape) != 1 or shape[0] not in MATRIX_WIDTHS:
         return None
     return _of_matrix(np.array(cells), present)
@@ -193,6 +198,7 @@ def text_vector(array: Any) -> Vector:
     if not array.null_count:
         return texts
     valid = arrow_bits(array.is_valid())
+    # Spread the texts over all rows. A null row takes a neighbour's text, and is then masked.
     return texts.take(valid.cumsum() - 1).with_nulls(valid)
 
 
@@ -220,6 +226,7 @@ def _bits(buffer: Any, rows: slice) -> BoolArray:
 def pandas_vector(series: Any) -> Vector | None:
     """Convert a pandas Series to a typed vector, with null for NaN; None if no vector type fits."""
     dtype = series.dtype
+    # NumPy's kinds: "O" is objects, "U" is text, and "M" is date-times.
     if getattr(dtype, "storage", "") == "pyarrow" and dtype.kind in "OUM":
         return arrow_vector(series.array.__arrow_array__())
     if dtype.name == "object":
