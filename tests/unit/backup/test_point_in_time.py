@@ -371,7 +371,7 @@ def test_a_backup_without_a_leader_joins_no_log(
     """Nobody knows which cluster has made it."""
     world.back_up()
     with monkeypatch.context() as patch:
-        patch.setattr(world.archiver, "_ask", lambda *_: 1 / 0)
+        patch.setattr(world.archiver, "_ask_log", lambda *_: 1 / 0)
         unconnected = world.back_up()
     assert not world.archiver.wants_backup
     world.archiver.turn()
@@ -429,7 +429,7 @@ def test_the_last_turn_waits_for_nobody(world: World, monkeypatch: pytest.Monkey
         def ask(*numbers: int, answers: bool = answers, silent: Any = silent) -> AnswerOfLog:
             return world.ask(*numbers) if answers or silent.wait(60) else AnswerOfLog("", 0, b"")
 
-        monkeypatch.setattr(archiver, "_ask", ask)
+        monkeypatch.setattr(archiver, "_ask_log", ask)
         monkeypatch.setattr(log_archive, "LAST_TURN_SECONDS_MAX", 60.0 if answers else 0.01)
         archiver.start()
         archiver.stop()
@@ -440,7 +440,7 @@ def test_the_last_turn_waits_for_nobody(world: World, monkeypatch: pytest.Monkey
 
 def test_no_error_ends_the_archiving(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
-        patch.setattr(world.archiver, "_ask", lambda *_: 1 / 0)
+        patch.setattr(world.archiver, "_ask_log", lambda *_: 1 / 0)
         world.archiver.turn()
     world.archiver.turn()
     text = "the log is not archived at present: division by zero"
