@@ -6,6 +6,11 @@ the graph (``migration.py``). Tables are identified by OID and columns by number
 survive a rename.
 
 The record has names but no SQL, and does not decide what is read from the source.
+
+The *subscriber* is the job that keeps a graph equal to PostgreSQL tables (``job.py``). For a table
+``orders(id, total, customer_id)``, the record might say: its rows are nodes ``:Order``, ``id`` is
+their key, ``total`` is a property, and ``customer_id`` is a *reference* (a foreign key) that gives
+relationships to ``:Customer``.
 """
 
 import zlib
@@ -82,9 +87,9 @@ class AppliedTable(_Record, frozen=True):
     qualified_name: str
     columns: tuple[AppliedColumn, ...]
     shape: str = ""  # a digest of the declarations and flags that decide its kind and key
-    labels: tuple[str, ...] = ()
-    type: str = ""
-    key: tuple[str, ...] = ()
+    labels: tuple[str, ...] = ()  # of the table's nodes; empty if its rows are relationships
+    type: str = ""  # of the table's relationships; empty if its rows are nodes
+    key: tuple[str, ...] = ()  # the columns that identify a row
     references: tuple[AppliedReference, ...] = ()  # the two ends, if the rows are relationships
     former_key: FormerKey | None = None  # until a refresh has stored the new key
     # Maps the names that the user's flags or file still have to those of the columns now.
@@ -92,6 +97,7 @@ class AppliedTable(_Record, frozen=True):
 
     @property
     def scope(self) -> Scope:
+        """The nodes or relationships that the table's rows become."""
         if self.type:
             return Scope(self.type, tuple(end.label for end in self.references))
         return Scope("".join(self.labels[:1]))
@@ -102,6 +108,7 @@ class AppliedTable(_Record, frozen=True):
         return tuple(filter(None, (self.column(name).property for name in self.key)))
 
     def column(self, name: str) -> AppliedColumn:
+        """The column of that name, or an empty record if the table has none."""
         return next((one for one in self.columns if one.name == name), AppliedColumn(name))
 
     def links(self) -> Iterator[tuple[tuple[str, ...], Scope]]:

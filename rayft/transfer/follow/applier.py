@@ -5,6 +5,14 @@
 affected nodes and relationships (``node_changes.py``, ``relationship_changes.py``,
 ``relinking.py``). The result is a ``Difference``, the same structure that a refresh writes. This
 module only reads the graph.
+
+For example, ``UPDATE orders SET customer_id = 43 WHERE id = 7`` finds the node of order 7, and
+gives a difference that deletes its relationship to customer 42 and creates one to customer 43.
+
+A *refresh* compares whole tables with the graph; ``RefreshNeeded`` asks for one when a batch cannot
+be applied by itself. A *dead letter* is a row that the graph cannot take. A *link* is one kind of
+relationship that a mapping makes. A mapping with ``ends`` turns rows into relationships, and any
+other turns them into nodes.
 """
 
 from collections import Counter, defaultdict
@@ -62,6 +70,7 @@ class Applier:
         self._followed = [one for table in tables for one in _followed_tables(*table)]
         self._links = {link: mapped for mapped, _ in tables for link in mapped.mapping.links()}
         self.screens = {mapped: RowScreen(mapped, members) for mapped, members in tables}
+        # how many tables give their nodes each label
         self._label_uses = Counter(label for one, _ in tables for label in one.mapping.labels)
         self.members = {member.oid: member for _, members in tables for member in members}
         self.dead_letters = DeadLetters()
@@ -103,7 +112,7 @@ class Applier:
                 self.screens[rows.table.mapped].screen_changes(rows, refusals, self.dead_letters)
                 for rows, refusals in zip(tables, refused, strict=True)
             ]
-            difference, ids = self._difference(graph, screened, changes)
+            difference, ids = self._compute_writes(graph, screened, changes)
             if not (
                 is_checked and self._refuse_violations(graph, difference, ids, screened, refused)
             ):
@@ -123,8 +132,8 @@ class Applier:
         def removing(handovers: Handovers) -> dict[str, RefreshChanges]:
             return {"": RefreshChanges(removed=np.fromiter(handovers.deleted, np.int64))}
 
-        # ``_difference`` lists deletions as handovers (writes that must come first). For the check,
-        # restate them as ordinary removals.
+        # ``_compute_writes`` lists deletions as handovers (writes that must come first). For the
+        # check, restate them as ordinary removals.
         checked = replace(
             difference,
             labels=difference.labels | removing(difference.node_handovers),
@@ -134,33 +143,33 @@ class Applier:
         )
         check_constraints(graph, checked, [mapped.mapping for mapped, _ in self._tables])
         violations = {(one.constraint.of_nodes, one.entity): one for one in checked.violations}
-        count = sum(map(len, refused))
-        for rows, ids, of_table in zip(tables, entities, refused, strict=True):
+        refused_before = sum(map(len, refused))
+        for rows, ids, table_refusals in zip(tables, entities, refused, strict=True):
             for number in rows.new_changes.tolist():
                 if violation := violations.get((not rows.table.mapping.ends, ids.item(number))):
-                    of_table[number] = refusal_for(violation, rows.table.mapping)
-        return sum(map(len, refused)) > count
+                    table_refusals[number] = refusal_for(violation, rows.table.mapping)
+        return sum(map(len, refused)) > refused_before
 
-    def _difference(
-        self, graph: JobHandle, found: Sequence[ChangedRows], changes: NetChanges
+    def _compute_writes(
+        self, graph: JobHandle, tables: Sequence[ChangedRows], changes: NetChanges
     ) -> tuple[Difference, list[IntArray]]:
         """Return the writes, and for each table the entity that each change affects."""
-        of_nodes = [rows for rows in found if not rows.table.mapping.ends]
+        node_tables = [rows for rows in tables if not rows.table.mapping.ends]
         nodes = NodeChanges(graph)
         relationships = RelationshipChanges(graph, nodes)
-        self._truncate(graph, changes.truncated, nodes, relationships)
-        node_ids = nodes.add(of_nodes)
-        nodes.add_implied(found)
-        relationships.add_references(of_nodes, node_ids)
-        relationship_ids = relationships.add_tables([r for r in found if r.table.mapping.ends])
+        self._delete_truncated(graph, changes.truncated, nodes, relationships)
+        node_ids = nodes.add(node_tables)
+        nodes.add_implied(tables)
+        relationships.add_references(node_tables, node_ids)
+        relationship_ids = relationships.add_tables([r for r in tables if r.table.mapping.ends])
         links = {link: self.screens[mapped].names for link, mapped in self._links.items()}
         relinking = Relinking(graph, nodes, relationships, self.dead_letters, links)
-        relinking.run(of_nodes, node_ids, TRANSACTION_ROWS_MAX)
-        # Put the ids of the node tables and relationship tables back into the order of ``found``.
+        relinking.run(node_tables, node_ids, TRANSACTION_ROWS_MAX)
+        # Put the ids of the node tables and relationship tables back into the order of ``tables``.
         node_arrays = iter(node_ids)
         relationship_arrays = iter(relationship_ids)
         entities = [
-            next(relationship_arrays if rows.table.mapping.ends else node_arrays) for rows in found
+            next(relationship_arrays if rows.table.mapping.ends else node_arrays) for rows in tables
         ]
 
         gained = {label: np.array(ids) for label, ids in nodes.gained_labels.items()}
@@ -174,7 +183,7 @@ class Applier:
         difference.confirmations = [*_confirmations(difference, relationships.kept_references)]
         return difference, entities
 
-    def _truncate(
+    def _delete_truncated(
         self,
         graph: JobHandle,
         truncated: set[int],
@@ -216,9 +225,10 @@ def _followed_tables(mapped: MappedTable, members: Sequence[Member]) -> Iterator
 def _confirmations(
     difference: Difference, references: Mapping[str, list[int]]
 ) -> Iterator[Confirmation]:
-    """Yield a confirmation that the source still has the changed rows' stored entities.
+    """Yield a record of the stored entities whose rows this batch has changed.
 
-    It also covers the values that need no write.
+    A ``Confirmation`` says that the source has these entities with these properties, even where no
+    write was needed. A later revert of other commits then keeps them.
     """
     groups = [*difference.rows(of_nodes=True), *difference.rows(of_nodes=False)]
     for rows in groups:

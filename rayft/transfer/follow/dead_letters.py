@@ -124,7 +124,7 @@ class DeadLetters:
         # The labels for which a reference has ever found several nodes with one key.
         self.ambiguous_labels: set[str] = set()
         # The undo log: the entries that each changed place had before the current batch.
-        self._before: dict[Place, tuple[Entry, ...]] = {}
+        self._undo_log: dict[Place, tuple[Entry, ...]] = {}
         # The positions of the last committed batch and of the last prepared one; -1 if unknown.
         self._position = self._prepared_position = -1
         # What the graph is known to store: (rows, rows and tables, descriptions), or None.
@@ -149,7 +149,8 @@ class DeadLetters:
         for entry in entries:
             self._entries[place] = entries
             if isinstance(entry, Unlinked):
-                self._waiting[entry.missing[0]].setdefault(entry.missing[1], set()).add(place)
+                node_key, key_text = entry.missing
+                self._waiting[node_key].setdefault(key_text, set()).add(place)
                 if entry.is_ambiguous:
                     (label, _), _ = entry.missing
                     self.ambiguous_labels.add(label)
@@ -158,7 +159,7 @@ class DeadLetters:
 
     def _change(self, place: Place, entries: tuple[Entry, ...]) -> None:
         """Replace the entries of a place, so that ``roll_back`` can restore them."""
-        self._before.setdefault(place, self.at(place))
+        self._undo_log.setdefault(place, self.at(place))
         self._set(place, entries)
 
     def at(self, place: Place) -> tuple[Entry, ...]:
@@ -196,7 +197,9 @@ class DeadLetters:
         # Find the table's link with the batch's type, which is ``names[0][0]``, and its labels.
         links = (one for one in table.mapped.mapping.links() if one.type == batch.names[0][0])
         labels = [keys.identity.label if keys.identity else "" for keys in batch.keys]
-        link = next(one for one in links if all(_fits(one, n, labels[n], batch) for n in (0, 1)))
+        link = next(
+            one for one in links if all(_end_matches(one, n, labels[n], batch) for n in (0, 1))
+        )
         keys = zip(*(one.texts() for one in batch.keys), strict=True)
         ends = zip(*(ids.tolist() for ids in batch.ends), strict=True)
         for end_keys, node_ids, properties in zip(keys, ends, batch.rows(), strict=True):
@@ -261,7 +264,7 @@ class DeadLetters:
         A node that the batch creates has had a provisional id, from ``NEW`` on. Its dead letters
         now move to its real id. ``in_graph`` translates provisional ids to real ones.
         """
-        provisional = [one for one in self._before if isinstance(one.row, int) and one.row >= NEW]
+        provisional = [one for one in self._undo_log if isinstance(one.row, int) and one.row >= NEW]
         real_ids = in_graph(np.array([place.row for place in provisional], np.int64)).tolist()
         for place, node in zip(provisional, real_ids, strict=True):
             self.add(place._replace(row=node), *self.take(place))
@@ -269,15 +272,15 @@ class DeadLetters:
 
     def commit(self) -> None:
         """Make the batch's changes final, after the graph has committed it."""
-        self._before = {}
+        self._undo_log = {}
         self._position = self._prepared_position
         self._stored = (self.row_count, *self.summary())
 
     def roll_back(self) -> None:
         """Undo all changes since the last ``commit``."""
-        for place, entries in self._before.items():
+        for place, entries in self._undo_log.items():
             self._set(place, entries)
-        self._before = {}
+        self._undo_log = {}
         self._prepared_position = self._position
 
     def reach(self, position: int, row_count: int) -> bool:
@@ -313,7 +316,9 @@ class DeadLetters:
         the descriptions are escaped.
         """
         texts = (
-            _shown(place, item) for place, entries in self._entries.items() for item in entries
+            _description(place, item)
+            for place, entries in self._entries.items()
+            for item in entries
         )
         names = [*self.tables[:NAMES_MAX], *islice(texts, NAMES_MAX)][:NAMES_MAX]
         return len(self.tables) + self.row_count, tuple(item.translate(CONTROLS) for item in names)
@@ -330,7 +335,7 @@ class DeadLetters:
         }
 
 
-def _fits(link: Link, end: int, label: str, batch: Batch) -> bool:
+def _end_matches(link: Link, end: int, label: str, batch: Batch) -> bool:
     """Whether one end of a link (0: start, 1: end) matches that end of the batch.
 
     The end that is the row's own node has no reference. Any other end must have ``label``.
@@ -338,7 +343,7 @@ def _fits(link: Link, end: int, label: str, batch: Batch) -> bool:
     return link.ends[end] is None if end == batch.own_end else link.labels[end] == label
 
 
-def _shown(place: Place, entry: Entry) -> str:
+def _description(place: Place, entry: Entry) -> str:
     """Describe a dead letter, as in "orders (id = 7): it refers to no node :City with id = 4"."""
     table = place.table
     if not isinstance(place.row, int):

@@ -8,6 +8,11 @@ functions have no side effects.
 
 A ``Place`` is where the graph keeps some data: a label, a relationship type, or a property of
 either. ``Guards`` tells which places the privileges name or hide.
+
+For example, a role is denied the property ``Order.customer_id``. A migration declares that column a
+foreign key, so it would become a relationship, which the role could see. ``exposures`` then yields
+a message with the DENY statement that is needed. A ``Succession`` pairs a table's old mapping with
+its new one.
 """
 
 from collections.abc import Iterator, Sequence
@@ -20,37 +25,42 @@ from rayft.transfer.guarded_names import Guards, Place
 def guarded_places(tables: Sequence[AppliedTable], guards: Guards) -> Iterator[Place]:
     """Yield the labels, types and properties of tables whose names a privilege depends on."""
     for table in (one for one in tables if one.scope.name):
-        columns = (place for one in table.columns for place in _places(table, one.name))
-        yield from filter(guards.name, (_rows(table), *columns))
+        columns = (place for one in table.columns for place in _places_of_column(table, one.name))
+        yield from filter(guards.name, (_place_of_rows(table), *columns))
 
 
 def exposures(successions: Sequence[Succession], guards: Guards) -> Iterator[str]:
     """Yield a sentence with its remedy for each exposure."""
-    olds = {one.old.oid: one.old for one in successions if one.old}
+    old_tables = {one.old.oid: one.old for one in successions if one.old}
     for old, new, columns, _ in successions:
         # A table that is kept beside its copy counts as a new one, but has the same rows.
-        if new and not old and new.oid in olds:
-            same = {one.number: one.name for one in new.columns}
-            former = olds[new.oid]
-            names = {one.name: same[one.number] for one in former.columns if one.number in same}
-            yield from _moves(former, new, names, guards)
+        if new and not old and new.oid in old_tables:
+            names_by_number = {one.number: one.name for one in new.columns}
+            former = old_tables[new.oid]
+            names = {
+                one.name: names_by_number[one.number]
+                for one in former.columns
+                if one.number in names_by_number
+            }
+            yield from _exposing_moves(former, new, names, guards)
         elif old and new:
-            yield from _moves(old, new, columns, guards)
-            yield from _lost_tests(old, new, columns, guards)
+            yield from _exposing_moves(old, new, columns, guards)
+            yield from _broken_conditions(old, new, columns, guards)
 
 
-def _moves(
+def _exposing_moves(
     old: AppliedTable, new: AppliedTable, columns: dict[str, str], guards: Guards
 ) -> Iterator[str]:
     """Yield a message for each place whose hidden data would move to a visible place."""
-    pairs = [(_rows(old), _rows(new))]
+    pairs = [(_place_of_rows(old), _place_of_rows(new))]
+    # If the rows as a whole would be exposed, their columns need no message of their own.
     if not guards.expose(*pairs[0]):
         for name, successor in columns.items():
-            before = list(_places(old, name))
+            before = list(_places_of_column(old, name))
             # A foreign key that stays where it was shows nothing new in a second place.
             pairs += [
                 (before[0], after)
-                for after in _places(new, successor)
+                for after in _places_of_column(new, successor)
                 if before and all(guards.expose(one, after) for one in before)
             ]
     for source, target in pairs:
@@ -58,12 +68,12 @@ def _moves(
             yield f"{new.name}: {source} would become {target}. Hide that, too: {target.denial}"
 
 
-def _lost_tests(
+def _broken_conditions(
     old: AppliedTable, new: AppliedTable, columns: dict[str, str], guards: Guards
 ) -> Iterator[str]:
     """Yield a message for each property that a denial tests, and that would change."""
     for before in old.columns:
-        place = _rows(old)._replace(key=before.property)
+        place = _place_of_rows(old)._replace(key=before.property)
         after = new.column(columns.get(before.name, ""))
         if guards.test(place) and (before.property, before.type) != (after.property, after.type):
             yield (
@@ -72,19 +82,19 @@ def _lost_tests(
             )
 
 
-def _rows(table: AppliedTable) -> Place:
+def _place_of_rows(table: AppliedTable) -> Place:
     """Return the place of a table's nodes or relationships as a whole."""
     return Place((table.type,), table.scope.ends) if table.type else Place(table.labels)
 
 
-def _places(table: AppliedTable, name: str) -> Iterator[Place]:
+def _places_of_column(table: AppliedTable, name: str) -> Iterator[Place]:
     """Yield where the graph has a column: as a property, as relationships, or as both."""
     column = table.column(name)
     if column.property:
-        owner = Place((column.owner,)) if column.owner else _rows(table)
+        owner = Place((column.owner,)) if column.owner else _place_of_rows(table)
         yield owner._replace(key=column.property)
     if table.type and any(name in end.columns for end in table.references):
-        yield _rows(table)
+        yield _place_of_rows(table)
     for key, scope in table.links():
         if name in key:
             yield Place((scope.name,), scope.ends)

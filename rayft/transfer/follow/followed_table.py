@@ -4,6 +4,11 @@ The stream has each value as PostgreSQL's own text. A refresh reads values throu
 instead (``sources/postgresql.py``). So the changed rows are sent back to the source, which applies
 those expressions and computes generated columns. That query reads no table. Its result is mapped in
 the same way as the rows of a refresh.
+
+``changed_rows`` is the entry point. A *refresh* compares whole tables with the graph. A *net
+change* is all that a batch of transactions does to one row (``net_changes.py``). A table's
+*members* are the partitions that store its rows, and its *replica identity* is the columns by which
+PostgreSQL names an old row.
 """
 
 from __future__ import annotations
@@ -69,9 +74,15 @@ class FollowedTable:
         keys = (self._table.relation.primary_key, *self._table.relation.unique_keys)
         inherits = not all(one.is_partition for one in self._table.relation.members)
         self.may_repeat_keys = inherits or not any(k and {*k} <= {*self.mapping.key} for k in keys)
-        # Build the conversion query. Its parameter is a JSON array with one array ``r`` for each
-        # row. The inner SELECT casts the sent texts to their column types, the middle one computes
-        # the generated columns, and the outer one applies the refresh's expressions.
+        self._build_query(member)
+
+    def _build_query(self, member: Member) -> None:
+        """Build the SQL that converts changed rows, and note which columns must be sent for it.
+
+        Its parameter is a JSON array with one array ``r`` for each row. The inner SELECT casts the
+        sent texts to their column types, the middle one computes the generated columns, and the
+        outer one applies the refresh's expressions.
+        """
         selected = [column for column in member.columns if column.name in self._table.header]
         self._generated = [column for column in selected if column.expression]
         inputs = {name for column in self._generated for name in column.inputs}
@@ -94,25 +105,25 @@ class FollowedTable:
         start = f"SELECT {cells} FROM ({rows}".replace("%", "%%")  # noqa: S608
         self._query = f"{start} FROM jsonb_array_elements(%s::jsonb) AS r) AS sent) AS q"
 
-    def select(self, connection: Any, found: Sequence[NetChange]) -> Any:
+    def select(self, connection: Any, changes: Sequence[NetChange]) -> Any:
         """Send the query that converts the old rows and then the new ones. Returns a cursor."""
-        rows = [change.old for change in found if change.old is not None]
-        rows += [change.new for change in found if change.new is not None]
+        rows = [change.old for change in changes if change.old is not None]
+        rows += [change.new for change in changes if change.new is not None]
         inputs = [set(column.inputs) for column in self._generated]
         sent = [[*map(row.get, self._sent), *(row.keys() >= one for one in inputs)] for row in rows]
         return connection.execute(self._query, [msgspec.json.encode(sent).decode()], binary=True)
 
-    def selected(self, found: Sequence[NetChange], rows: Sequence[Any]) -> list[SelectedChange]:
+    def selected(self, changes: Sequence[NetChange], rows: Sequence[Any]) -> list[SelectedChange]:
         """Pair the changes with the rows that ``select`` gave."""
         old = iter(rows)
-        new = iter(rows[sum(change.old is not None for change in found) :])
+        new = iter(rows[sum(change.old is not None for change in changes) :])
         return [
             SelectedChange(
                 None if change.old is None else next(old),
                 None if change.new is None else next(new),
                 frozenset() if change.new is None else self._sent_names.difference(change.new),
             )
-            for change in found
+            for change in changes
         ]
 
     def converted(self, changes: Sequence[SelectedChange]) -> ChangedRows:
@@ -166,6 +177,7 @@ class FollowedTable:
         return filter(None, stored)
 
     def lacks_value(self, name: str) -> RefreshNeeded:
+        """The error for an update that has omitted the value of the column ``name``."""
         return RefreshNeeded(
             f"an update of {self._table.name} did not send the large value of {name}, which is "
             f"needed. To avoid such refreshes, run: {self.members[0].full_identity_sql}"
@@ -177,15 +189,19 @@ def changed_rows(
 ) -> list[ChangedRows]:
     """Convert the changes of all tables in one round trip. Raises ``RefreshNeeded``."""
     changed = [
-        (table, found)
+        (table, table_changes)
         for table in tables
-        if (found := [change for member in table.members for change in changes.of(member.oid)])
+        if (
+            table_changes := [
+                change for member in table.members for change in changes.of(member.oid)
+            ]
+        )
     ]
     with connection.pipeline():
-        cursors = [table.select(connection, found) for table, found in changed]
+        cursors = [table.select(connection, table_changes) for table, table_changes in changed]
     return [
-        table.converted(table.selected(found, cursor.fetchall()))
-        for (table, found), cursor in zip(changed, cursors, strict=True)
+        table.converted(table.selected(table_changes, cursor.fetchall()))
+        for (table, table_changes), cursor in zip(changed, cursors, strict=True)
     ]
 
 
@@ -194,7 +210,7 @@ def mapping_problems(
 ) -> Iterator[tuple[MappedTable, str]]:
     """Yield each table whose changes cannot be applied through its mapping, with a reason."""
     # How often each (type, labels of the ends) is mapped.
-    makers = Counter(link[:2] for mapped, _ in tables for link in mapped.mapping.links())
+    link_counts = Counter(link[:2] for mapped, _ in tables for link in mapped.mapping.links())
     for mapped, members in tables:
         mapping = mapped.mapping
         name = mapped.table.name
@@ -206,7 +222,7 @@ def mapping_problems(
         if any(one.many for one in (*mapping.ends, *mapping.references)):
             yield mapped, f"{name} has an array of foreign keys, which cannot be followed"
         for link in links:
-            if makers[link[:2]] > 1:
+            if link_counts[link[:2]] > 1:
                 yield mapped, f"{link} is mapped twice. Give each its own type"
         for member in members:
             if not _finds_entity(mapped, member):
@@ -227,5 +243,6 @@ def _finds_entity(mapped: MappedTable, member: Member) -> bool:
         return True
     if not mapping.ends:
         return bool(mapping.key_properties) and identity.issuperset(mapping.key)
+    # The identity's columns must be whole ends of the relationship, or stored properties.
     ends = [end.columns for end in mapping.ends if identity.issuperset(end.columns)]
     return identity.difference(*ends) <= set(mapping.own_columns(mapped.table.header))

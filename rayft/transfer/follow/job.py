@@ -5,6 +5,10 @@
 The job is a series of *sessions*. Each connects, reads the graph's position, refreshes the graph if
 the slot cannot continue from there, and streams. Every failure ends the session, so the job
 recovers from all of them in the same way as from a kill.
+
+A *slot* is PostgreSQL's replication slot, which keeps the log that the subscriber has not confirmed
+yet. The graph stores its *position* in that log (``position.py``). A *refresh* compares whole
+tables with the graph. ``session.py`` has the work of one session.
 """
 
 import shlex
@@ -73,7 +77,7 @@ class FollowJob:
         self._has_connected = False
         self._is_stopping = threading.Event()
         self.progress = FollowProgress(slot, report, shows_values=shows_values)
-        self._memory = JobContext(request, options, self.address, self.progress)
+        self._context = JobContext(request, options, self.address, self.progress)
 
     def stop(self) -> None:
         """Make ``run`` return soon."""
@@ -89,17 +93,17 @@ class FollowJob:
 
     def run(self) -> None:
         """Follow until ``stop``. Raises what a refresh raises, unless it is transient."""
-        with reported(self._target, self._memory):
-            self._sessions()
+        with reported(self._target, self._context):
+            self._run_sessions()
 
-    def _sessions(self) -> None:
+    def _run_sessions(self) -> None:
         """Run one session after the other, until a stop or an error that is not transient."""
         try:
             while True:
                 try:
-                    self._session()
+                    self._run_session()
                 except RefreshNeeded as needed:
-                    self._memory.refresh_reason = str(needed)
+                    self._context.refresh_reason = str(needed)
                     self.progress.enter("refreshing", str(needed))
                 except CopyAbandoned as cause:
                     self.progress.enter("refreshing", f"beginning again: {cause}")
@@ -116,7 +120,7 @@ class FollowJob:
             self.progress.set_error(str(error))
             raise
         finally:
-            if self._memory.has_slot:
+            if self._context.has_slot:
                 self.progress.report(self.slot_warning())
             self.progress.enter("stopped")
 
@@ -127,17 +131,19 @@ class FollowJob:
             f"import {shlex.quote(str(self.address))} --unfollow --slot {self._slot}"
         )
 
-    def _session(self) -> None:
+    def _run_session(self) -> None:
         """Connect, lock the slot, claim the graph's position, and follow until a failure."""
         with source_errors(self.address), closing(self._connect()) as source:
             graph = FencedGraph(self._target, self._slot, self._check_stop)
-            self._lock(source, graph)
+            self._wait_for_slot_lock(source, graph)
             withdraw_unsafe(source.sql, self._slot)
             stored = graph.claim(str(self.address))
+            # The position was stored for another address. Either the source has moved, or another
+            # source uses the same slot name.
             if stored.address != str(self.address) and self._is_reclaimed(graph):
                 self._switch_slot_name(source, stored.address)
                 return
-            session = Session(self._memory, source, graph, stored)
+            session = Session(self._context, source, graph, stored)
             session.run(lambda: self.progress.report_once([self.slot_warning()]))
 
     def _connect(self) -> Replication:
@@ -173,7 +179,7 @@ class FollowJob:
         self._slot = slot
         self.progress.set_slot(slot)
 
-    def _lock(self, source: Replication, graph: FencedGraph) -> None:
+    def _wait_for_slot_lock(self, source: Replication, graph: FencedGraph) -> None:
         """Wait until no other subscriber has the slot."""
         deadline = time.monotonic() + _FOREIGN_LOCK_SECONDS_MAX
         while not source.lock():
@@ -182,8 +188,8 @@ class FollowJob:
                 return
             # If this graph has a position for the slot, wait as a spare for its subscriber.
             if stored := stored_positions(graph).get(self._slot):
-                self._memory.refresh_reason = ""
-                self._memory.has_slot = False
+                self._context.refresh_reason = ""
+                self._context.has_slot = False
                 self.progress.set_dead_letters(
                     stored.dead_letter_count, tuple(stored.dead_letter_names)
                 )
@@ -218,6 +224,6 @@ class FollowJob:
         source.drop_slot()
         drop_publication(source.sql, self._slot)
         self._may_rename = False
-        self._memory.has_slot = False
+        self._context.has_slot = False
         self._set_slot(second_slot_name(self._slot, self.address))
         self.progress.report(f"note: the graph also follows {other}, so this slot is {self._slot}")

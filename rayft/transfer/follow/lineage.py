@@ -70,6 +70,8 @@ class Lineage:
     def columns(self, old: AppliedTable) -> dict[str, str]:
         """Map the names of a table's columns to those of their successors."""
         relation = self.successor(old)
-        found = self.same_columns(old)
-        free = set(relation.column_names if relation else ()).difference(found.values())
-        return {one.name: one.name for one in old.columns if one.name in free} | found
+        renamed = self.same_columns(old)
+        unclaimed_names = set(relation.column_names if relation else ()).difference(
+            renamed.values()
+        )
+        return {one.name: one.name for one in old.columns if one.name in unclaimed_names} | renamed

@@ -6,6 +6,10 @@ list of steps, which ``steps.py`` carries out. This module has no side effects.
 The steps run before a refresh, which knows only the labels, types and properties of the new
 mapping. They rename whatever continues under another name, so that it keeps the data that users
 have added in the graph. They remove whatever only the earlier mapping has written.
+
+For example, after ``ALTER TABLE users RENAME TO people``, the label changes from ``User`` to
+``Person``, and the step is ``Step("rename", Scope("User"), new_name="Person")``. A *refresh*
+compares whole tables with the graph.
 """
 
 from collections import Counter
@@ -66,25 +70,10 @@ def plan_migration(
     continued = [one for one in successions if one.keeps_kind]
     labels = _renamed_labels(continued, olds, news)
 
-    def relabelled(scope: Scope) -> Scope:
-        ends = tuple(labels.get(label, label) for label in scope.ends)
-        return Scope(scope.name if ends else labels.get(scope.name, scope.name), ends)
-
     # Delete the nodes of labels that are no longer mapped, and rename labels.
     steps = [*_dropped_nodes(olds, news, labels)]
     steps += (Step("rename", Scope(old), new_name=new) for old, new in _in_order(labels, _SPARE))
-    # Do the same for relationship types, whose ends have their new labels by now.
-    old_links = [relabelled(scope) for old in olds for _, scope in old.links()]
-    new_links = {scope for new in news for _, scope in new.links()}
-    links = [(relabelled(old), new) for one in continued for old, new in _paired_links(one)]
-    renamed_types = _one_to_one([(old, new) for old, new in links if old.ends == new.ends])
-    kept = new_links - {*renamed_types.values()}
-    steps += (
-        Step("delete", s) for s in dict.fromkeys(old_links) if s not in (*renamed_types, *kept)
-    )
-    for ends in dict.fromkeys(scope.ends for scope in renamed_types):
-        renamed = {old.name: new.name for old, new in renamed_types.items() if old.ends == ends}
-        steps += (Step("rename", Scope(a, ends), new_name=b) for a, b in _in_order(renamed, _SPARE))
+    steps += _relationship_steps(continued, olds, news, labels)
 
     # Remove and rename the properties of each table that continues.
     tables = []
@@ -111,6 +100,35 @@ def plan_migration(
     return Migration(tuple(steps), tables, labels, [*_outdated_constraints(successions)], notes)
 
 
+def _relationship_steps(
+    continued: Sequence[Succession],
+    olds: Sequence[AppliedTable],
+    news: Sequence[AppliedTable],
+    labels: dict[str, str],
+) -> Iterator[Step]:
+    """Yield the deletions of relationships that are no longer mapped, and then the renames.
+
+    These run after the renames in ``labels``, so they name the ends by their new labels.
+    """
+
+    def relabelled(scope: Scope) -> Scope:
+        ends = tuple(labels.get(label, label) for label in scope.ends)
+        return Scope(scope.name if ends else labels.get(scope.name, scope.name), ends)
+
+    old_links = [relabelled(scope) for old in olds for _, scope in old.links()]
+    new_links = {scope for new in news for _, scope in new.links()}
+    links = [(relabelled(old), new) for one in continued for old, new in _paired_links(one)]
+    renamed_types = _one_to_one([(old, new) for old, new in links if old.ends == new.ends])
+    kept = new_links - {*renamed_types.values()}
+    for scope in dict.fromkeys(old_links):
+        if scope not in renamed_types and scope not in kept:
+            yield Step("delete", scope)
+    for ends in dict.fromkeys(scope.ends for scope in renamed_types):
+        renamed = {old.name: new.name for old, new in renamed_types.items() if old.ends == ends}
+        for old_type, new_type in _in_order(renamed, _SPARE):
+            yield Step("rename", Scope(old_type, ends), new_name=new_type)
+
+
 def _one_to_one[H: Hashable](pairs: Sequence[tuple[H, H]]) -> dict[H, H]:
     """Keep the pairs that change a name, and share neither side with another pair."""
     olds, news = (Counter(pair[side] for pair in {*pairs}) for side in (0, 1))
@@ -126,7 +144,8 @@ def _in_order(renamed: dict[str, str], spare: str) -> Iterator[tuple[str, str]]:
     while left:
         if (old := next((name for name in left if left[name] not in left), None)) is None:
             old = next(iter(left))
-            left[spare], left[old] = left[old], spare
+            left[spare] = left[old]
+            left[old] = spare
         yield old, left.pop(old)
 
 
@@ -229,25 +248,26 @@ def _former_key(one: Succession, renamed: dict[str, str]) -> FormerKey | None:
     new = one.new
     assert old and new
     # The properties whose stored values stay comparable, from their old names to the new.
-    steady = {
+    comparable = {
         a.property: b.property
         for a, b in _surviving(one)
         if renamed.get(a.property, a.property) == b.property
         if (a.source_type, a.type) == (b.source_type, b.type)
     }
-    before: Sequence[str]
-    before = old.key_properties or [column.property for column in old.columns if column.property]
-    after = new.key_properties or [column.property for column in new.columns if column.property]
-    is_same_key = {*map(steady.get, before)} == {*after} and one.same_columns >= {*old.key}
+    # A table without a key is matched by all its properties.
+    old_key: Sequence[str]
+    old_key = old.key_properties or [column.property for column in old.columns if column.property]
+    new_key = new.key_properties or [column.property for column in new.columns if column.property]
+    is_same_key = {*map(comparable.get, old_key)} == {*new_key} and one.same_columns >= {*old.key}
     if is_same_key and old.former_key is None:
         return None
     may_repeat = bool(new.type or not old.key_properties)
     # An earlier change of key that no refresh has completed still decides what is stored.
-    before, may_repeat = old.former_key or (before, may_repeat)
+    old_key, may_repeat = old.former_key or (old_key, may_repeat)
     # Match by the old key if all of it survives, and otherwise by the other surviving properties.
-    if steady.keys() >= {*before} and {*map(steady.get, before)} != {*after}:
-        return FormerKey(tuple(steady[name] for name in before), may_repeat)
-    non_key = tuple(name for name in steady.values() if name not in new.key_properties)
+    if comparable.keys() >= {*old_key} and {*map(comparable.get, old_key)} != {*new_key}:
+        return FormerKey(tuple(comparable[name] for name in old_key), may_repeat)
+    non_key = tuple(name for name in comparable.values() if name not in new.key_properties)
     # Relationships also have their ends.
     return FormerKey(non_key, may_repeat) if non_key or new.type else None
 

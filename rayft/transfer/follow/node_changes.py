@@ -10,6 +10,9 @@ refresh. Each step handles all tables before the next one begins, so that they s
 A *change* is the net insert, update or delete of one row, and is numbered within its table.
 ``changes.new_changes[batch.lines - 1]`` gives the change number of each row of a converted batch,
 since lines count from 1. In arrays of ids, a negative id (``NOWHERE``) means that there is no node.
+
+A *refresh* compares whole tables with the graph; ``RefreshNeeded`` asks for one when a batch cannot
+be applied by itself. A node is *shared* if another import (another *source*) has written it, too.
 """
 
 from collections import defaultdict
@@ -107,16 +110,18 @@ class NodeChanges:
         self._existing = Existing(database)
         self._shared = SharedChanges(database, of_nodes=True)
         self._created_count = 0
-        self._kept: set[int] = set()  # the stored nodes that a changed row still stands for
-        self._new_keys: dict[NodeKey, dict[str, int]] = {}
+        self._kept_nodes: set[int] = set()  # the stored nodes that a changed row still stands for
+        self._new_keys: dict[NodeKey, dict[str, int]] = {}  # the cache of ``new_keys``
+        # the writes, by the nodes' first label
         self.labels: dict[str, RefreshChanges] = defaultdict(RefreshChanges)
+        # the stored nodes that get each further label
         self.gained_labels: dict[str, list[int]] = defaultdict(list)
         self.deleted: set[int] = set()
 
     def add(self, tables: Sequence[ChangedRows]) -> list[IntArray]:
         """Add the changes of all node tables. Returns, for each table, the node of each change."""
         # Mark the nodes of all old rows as deleted. Those that a new row still stands for go into
-        # ``_kept``, and are unmarked at the end.
+        # ``_kept_nodes``, and are unmarked at the end.
         ids_by_table = self._old_nodes(tables)
         for changes, ids in zip(tables, ids_by_table, strict=True):
             # The updates are the changes with both an old and a new row.
@@ -125,25 +130,25 @@ class NodeChanges:
             if not all(changes.changes[one].is_retry for one in numbers[updated < 0].tolist()):
                 name = changes.new.table.name
                 raise RefreshNeeded(f"the graph lacks the node of an updated row of {name}")
-            self._kept.update(updated[updated >= 0].tolist())
+            self._kept_nodes.update(updated[updated >= 0].tolist())
             self.deleted.update(ids[ids >= 0].tolist())
 
         # Give each new row a node: that of its old row, a stored one with its key, or a new one.
-        new = [
-            (batch, changes, ids, changes.new_changes[batch.lines - 1])
-            for changes, ids in zip(tables, ids_by_table, strict=True)
-            for batch in checked(changes.new.nodes())
-        ]
-        matched = [
-            MatchedRows(batch, ids[numbers], changes) for batch, changes, ids, numbers in new
-        ]
+        matched = []
+        # For each item of ``matched``: its table's array of ids, and its rows' change numbers.
+        targets = []
+        for changes, ids in zip(tables, ids_by_table, strict=True):
+            for batch in checked(changes.new.nodes()):
+                numbers = changes.new_changes[batch.lines - 1]
+                matched.append(MatchedRows(batch, ids[numbers], changes))
+                targets.append((ids, numbers))
         self._match_inserted(matched)
-        for (_, _, ids, numbers), rows in zip(new, matched, strict=True):
+        for (ids, numbers), rows in zip(targets, matched, strict=True):
             ids[numbers] = self._with_new_ids(rows.ids)
         self._add_rows(matched)
 
         # Deleting a node that another source also needs is left to a refresh.
-        self.deleted -= self._kept
+        self.deleted -= self._kept_nodes
         deleted_ids = np.fromiter(self.deleted, np.int64)
         is_own = owners(self._database, deleted_ids, of_nodes=True).own.all()
         if not is_own or len(ids_where(self._database, deleted_ids, HAS_SOURCE_LINKS)):
@@ -179,10 +184,10 @@ class NodeChanges:
         answers = self.find_stored([rows.batch.keys[0].take(inserted) for rows, inserted in keyed])
         for ((batch, ids, changes), inserted), found in zip(keyed, answers, strict=True):
             for row, node in zip(inserted.tolist(), found.tolist(), strict=True):
-                if node >= 0 and node not in self._kept:
+                if node >= 0 and node not in self._kept_nodes:
                     if node not in self.deleted and changes and changes.table.may_repeat_keys:
                         raise RefreshNeeded(f"a key of {changes.new.table.name} may repeat")
-                    self._kept.add(node)
+                    self._kept_nodes.add(node)
                     ids[row] = node
                     # The node was found by its first label, and may lack the table's others.
                     for label in batch.names[0][1:]:
@@ -205,11 +210,11 @@ class NodeChanges:
             changes.rows.append(rows)
             changes.row_count += len(rows.ids)
             if len(numbers := np.flatnonzero(among(rows.ids, shared_ids))):
-                self._share(one, rows, numbers)
+                self._add_shared_rows(one, rows, numbers)
         self._shared.finish(self.labels)
         self._new_keys.clear()
 
-    def _share(self, matched: MatchedRows, rows: RefreshRows, numbers: IntArray) -> None:
+    def _add_shared_rows(self, matched: MatchedRows, rows: RefreshRows, numbers: IntArray) -> None:
         """Add the rows of nodes that other sources have written, too.
 
         Raises ``RefreshNeeded`` if their keys change, or their relationships are ambiguous.
@@ -221,7 +226,7 @@ class NodeChanges:
         nodes = set(rows.ids[numbers].tolist())
         sources = ([one.source for one in self._shared.provenance[node]] for node in nodes)
         has_links = changes and changes.table.mapping.references
-        is_unclear = has_links and any(some.count("") > 1 for some in sources)
+        is_unclear = has_links and any(node_sources.count("") > 1 for node_sources in sources)
         rekeyed = {*rows.ids[numbers][is_rekeyed].tolist()} - self._shared.keyed.keys()
         if self._shared.strays or rekeyed or is_unclear or (changes and changes.omitted):
             raise RefreshNeeded(f"a row of a shared node :{rows.names[0]} has changed")
@@ -276,6 +281,7 @@ class NodeChanges:
         return self._new_keys[key]
 
     def deleted_by_label(self) -> dict[str, list[int]]:
+        """Group the deleted nodes by each of their labels."""
         rows = self._database.run(_BY_LABEL, {"ids": list(self.deleted)}) if self.deleted else []
         return {row[0]: row[1] for row in rows}
 

@@ -42,11 +42,11 @@ class OutdatedNames:
         # These two map the outdated names that the user still gives to today's names.
         self.table_aliases: dict[str, str] = {}
         self.column_aliases: dict[Relation, dict[str, str]] = {}
-        self.dropped: set[str] = set()
+        self.dropped: set[str] = set()  # the given names whose table or column no longer exists
         self.ended: set[Relation] = set()  # tables of relationships that have lost an end
         self.notes: list[str] = []
 
-    def _find(self, name: str) -> Relation | None:
+    def _find_table(self, name: str) -> Relation | None:
         """Return the table or view that has this name today, preferring an exact match."""
         lineage = self._lineage
         named = (r for r in lineage.catalog if means_table(name, r.name, r.qualified_name))
@@ -70,7 +70,7 @@ class OutdatedNames:
 
     def table(self, name: str) -> str:
         """Return today's name of a table, or an empty string if it was dropped."""
-        if name.endswith(".*") or self._find(name):
+        if name.endswith(".*") or self._find_table(name):
             return name
         old = next(
             (one for one in self._lineage.earlier.tables if self._is_called(one, name)), None
@@ -81,7 +81,7 @@ class OutdatedNames:
             return successor.name
         return "" if self._is_dropped(name, was_known=old is not None) else name
 
-    def _successor(self, old: AppliedTable, name: str) -> str | None:
+    def _column_successor(self, old: AppliedTable, name: str) -> str | None:
         """Return today's name of a column; empty if it was dropped, None if unknown."""
         known = column_among("", [*old.aliases, *(column.name for column in old.columns)], name)
         if not known:
@@ -110,12 +110,14 @@ class OutdatedNames:
             or not (options.table or one.why_left_out)
         ]
         flags = {
-            flag: tuple(new for text in getattr(options, flag) for new in self._flag(text, chosen))
+            flag: tuple(
+                new for text in getattr(options, flag) for new in self._translate_flag(text, chosen)
+            )
             for flag in _COLUMN_FLAGS
         }
         return replace(options, **flags)  # type: ignore[arg-type]
 
-    def _flag(self, text: str, chosen: Sequence[Relation]) -> list[str]:
+    def _translate_flag(self, text: str, chosen: Sequence[Relation]) -> list[str]:
         """Translate one flag value, such as ``COLUMN=VALUE``, ``COLUMN,COLUMN`` or ``TABLE.none``.
 
         A column without a table may apply to several of the ``chosen`` tables. So the result has
@@ -126,18 +128,18 @@ class OutdatedNames:
         if columns.endswith(".none"):
             table = self.table(columns.removesuffix(".none"))
             return [f"{table}.none{equals}{value}"] if table else []
-        parts = columns.split(",")
+        column_names = columns.split(",")
         tables_with_columns = [
             one
             for one in chosen
             if column_among(one.name, one.column_names, columns)
-            or all(column_among(one.name, one.column_names, part) for part in parts)
+            or all(column_among(one.name, one.column_names, part) for part in column_names)
         ]
         translated = [text] if tables_with_columns else []
         was_known = False
         for old in self._lineage.earlier.tables:
             if (relation := self._lineage.successor(old)) not in tables_with_columns:
-                names = [self._in_flag(old, part) for part in parts]
+                names = [self._column_in_flag(old, part) for part in column_names]
                 was_known |= None not in names
                 if relation in chosen and relation and all(names):
                     translated.append(
@@ -145,24 +147,26 @@ class OutdatedNames:
                     )
         return translated or ([] if self._is_dropped(columns, was_known=was_known) else [text])
 
-    def _in_flag(self, old: AppliedTable, text: str) -> str | None:
-        """Resolve ``COLUMN`` or ``TABLE.COLUMN`` within one table, as ``_successor`` does."""
+    def _column_in_flag(self, old: AppliedTable, text: str) -> str | None:
+        """Resolve ``COLUMN`` or ``TABLE.COLUMN`` within one table, like ``_column_successor``."""
         table, _, name = text.rpartition(".")
         relation = self._lineage.successor(old)
         if table:
-            named = self._find(table)
+            named = self._find_table(table)
             if not (named is relation if named else self._is_called(old, table)):
                 return None
             self.table(table)
         present = relation and column_among("", relation.column_names, name)
-        return present or self._successor(old, name)
+        return present or self._column_successor(old, name)
 
     # ----------------------------------------------------------------- a mapping file
 
     def entries(self, entries: Sequence[TableEntry]) -> list[TableEntry]:
         """Translate a file's entries. Its labels, types and properties keep their names."""
         translated = [
-            new for entry in entries if (new := entry if entry.query else self._entry(entry))
+            new
+            for entry in entries
+            if (new := entry if entry.query else self._translate_entry(entry))
         ]
         # The (label, property) pairs whose columns are gone. A reference that finds its nodes by
         # such a property is removed, and its columns become plain properties. A table of
@@ -178,23 +182,23 @@ class OutdatedNames:
                 for one in broken
             ]
             if broken and entry.start:
-                self.ended.update(filter(None, [self._find(entry.table)]))
+                self.ended.update(filter(None, [self._find_table(entry.table)]))
                 continue
-            columns = {n: _stored(entry, n, n) for one in broken for n in one.columns}
+            columns = {n: _column_stored_as(entry, n, n) for one in broken for n in one.columns}
             references = tuple(one for one in entry.references if one not in broken)
             result.append(
                 replace_fields(entry, references=references, columns=entry.columns | columns)
             )
         return result
 
-    def _entry(self, entry: TableEntry) -> TableEntry | None:
+    def _translate_entry(self, entry: TableEntry) -> TableEntry | None:
         """Translate one table's entry. Returns None if the table or one of its ends was dropped."""
         if not (table := self.table(entry.table)):
             return None
-        if (relation := self._find(table)) is None:
+        if (relation := self._find_table(table)) is None:
             return entry
         names = {
-            name: self._in_entry(relation, entry, name)
+            name: self._column_in_entry(relation, entry, name)
             for name in (*entry.columns, *sorted(entry.used_columns))
         }
         start, end = (one and _reference(one, names) for one in (entry.start, entry.end))
@@ -207,13 +211,13 @@ class OutdatedNames:
         for name, new in names.items():
             if new not in ("", name) and new not in columns:
                 stored = entry.property_of(name) if name in entry.columns or name in ends else name
-                columns[new] = _stored(entry, name, stored)
+                columns[new] = _column_stored_as(entry, name, stored)
         key = tuple(names[name] for name in entry.key)
         # If a column of the key was dropped, the table's primary key takes over.
         if not all(key):
             key = relation.primary_key
             unstored = (n for n in key if not (entry.start or entry.property_of(n)))
-            columns = {name: _stored(entry, name, name) for name in unstored} | columns
+            columns = {name: _column_stored_as(entry, name, name) for name in unstored} | columns
         references = tuple(filter(None, (_reference(one, names) for one in entry.references)))
         return replace_fields(
             entry,
@@ -225,12 +229,12 @@ class OutdatedNames:
             columns=columns,
         )
 
-    def _in_entry(self, relation: Relation, entry: TableEntry, name: str) -> str:
+    def _column_in_entry(self, relation: Relation, entry: TableEntry, name: str) -> str:
         """Return today's name of a column that an entry names, or an empty string if dropped."""
         if name in relation.column_names or entry.ignores(name):
             return name
         olds = self._lineage.predecessors(relation)
-        new = self._successor(olds[0], name) if olds else None
+        new = self._column_successor(olds[0], name) if olds else None
         if new:
             return new
         return "" if self._is_dropped(f"{entry.table}.{name}", was_known=new == "") else name
@@ -245,7 +249,7 @@ def _reference(reference: ReferenceEntry, names: dict[str, str]) -> ReferenceEnt
     )
 
 
-def _stored(entry: TableEntry, name: str, stored: str) -> ColumnEntry:
+def _column_stored_as(entry: TableEntry, name: str, stored: str) -> ColumnEntry:
     """Return a column's entry, with ``stored`` as its property."""
     column = entry.columns.get(name, NATIVE)
     if isinstance(column, str):

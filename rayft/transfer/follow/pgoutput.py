@@ -3,6 +3,10 @@
 This is version 1 of the protocol, in which the server sends only committed transactions, one after
 the other, with all values as text. See "Logical Replication Message Formats" and "Streaming
 Replication Protocol" in PostgreSQL's manual.
+
+``PgoutputDecoder.decode`` turns one message into a named tuple. A transaction arrives as ``Begin``,
+its ``RowChange`` messages, and ``Commit``. Tables are named by OID, and a *position* is a place in
+PostgreSQL's log (an LSN).
 """
 
 from struct import Struct

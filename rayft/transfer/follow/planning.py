@@ -8,6 +8,13 @@ The first plan is that of any import. A later one is what a fresh import would p
 exceptions. Earlier guesses are kept (``precedents.py``). And nothing that a migration may have
 caused stops the subscriber: an open question gets its most cautious answer, and a table that cannot
 be followed becomes a dead letter.
+
+The *subscriber* is the job that keeps a graph equal to PostgreSQL tables (``job.py``), and a
+*refresh* compares whole tables with the graph. A *mapping* says how a table's rows become nodes or
+relationships. It comes from the user's mapping file (``saved``), or is *proposed* by guessing. A
+*dead letter* is something that the subscriber reports instead of applying it. An *unfit* table is
+one that cannot be followed, and the snapshot is *strict* during the first import, when that is an
+error.
 """
 
 import hashlib
@@ -153,6 +160,7 @@ class Planner:
         snapshot.on_chosen = self._set_precedents
 
     def _set_precedents(self, chosen: Sequence[Relation]) -> None:
+        """Called once the tables are chosen: give each the decisions of the previous plan."""
         self._shapes = {one: precedents.shape_of(one, self._options) for one in chosen}
         if self._has_precedents:
             precedents.set_precedents(self._lineage, chosen, self._names, self._options)
@@ -162,7 +170,7 @@ class Planner:
 
         Raises ``FileProblem``, or ``Interrupted`` while the source has no followed table.
         """
-        files = self._open()
+        files = self._open_tables()
         snapshot = self._snapshot
         if files.paths or not all(isinstance(one.table, SqlTable) for one in files.tables):
             raise FileProblem(ONLY_POSTGRESQL)
@@ -170,9 +178,9 @@ class Planner:
         proposal = saved_proposal(files, self._saved) if self._saved else self._propose(files)
         pairs = [(t, mapping) for t, mapping in proposal.tables if isinstance(t, SqlTable)]
         pairs = [pair for pair in pairs if pair[0].relation not in snapshot.unfit]
-        proposal.tables = [*self._adapted(pairs)]
+        proposal.tables = [*self._adapted_to_previous_plan(pairs)]
         options = self._options.of_files(self._saved.options) if self._saved else self._options
-        plan = ImportPlan.of(files, proposal, self._lenient(options), append=False)
+        plan = ImportPlan.of(files, proposal, self._allowing_omissions(options), append=False)
         plan = plan.declared_part(self._graph)
         self._notes += self._saved.notes if self._saved else ()
         # Note what the import leaves out, which is reported with the dead letters.
@@ -193,11 +201,11 @@ class Planner:
         plan = replace(plan, tables=[mapped for mapped, _ in tables])
         return self._with_migration(plan, tables, [records[mapped] for mapped in plan.tables])
 
-    def _lenient(self, options: MappingOptions) -> MappingOptions:
+    def _allowing_omissions(self, options: MappingOptions) -> MappingOptions:
         """Allow omissions after the first import, which reports them as dead letters."""
         return options if self._snapshot.is_strict else replace(options, leave_out=("*",))
 
-    def _open(self) -> Files:
+    def _open_tables(self) -> Files:
         """Open the source's tables, by today's names for those that the user has given."""
         request = self._request
         saved = self._saved
@@ -209,7 +217,6 @@ class Planner:
         else:
             has_tables = not all(one.why_left_out for one in self._lineage.catalog)
         # If all tables are gone, the database is probably being filled again. So try again later.
-
         if self._has_precedents and not has_tables:
             raise Interrupted("the source has none of the followed tables")
         return request.open(saved, self._options, stores_nested(self._graph), self._snapshot)
@@ -224,7 +231,7 @@ class Planner:
             for old in self._lineage.predecessors(relation):
                 relation.label = "".join(old.labels[:1])
         kinds = (*self._options.kind, *(f"{relation.name}=skip" for relation in unfit))
-        options = self._lenient(replace(self._options, kind=kinds))
+        options = self._allowing_omissions(replace(self._options, kind=kinds))
         answers: dict[Choice, str] = {}
         while True:
             proposal = propose_for(files, options, self._graph, refreshes=True)
@@ -246,7 +253,7 @@ class Planner:
         proposal.doubts = []
         return proposal
 
-    def _adapted(
+    def _adapted_to_previous_plan(
         self, pairs: list[tuple[SqlTable, TableMapping]]
     ) -> Iterator[tuple[SqlTable, TableMapping]]:
         """Adapt proposed or saved mappings to the names and types of the previous plan."""
@@ -382,5 +389,6 @@ class Planner:
 
 
 def _relabelled(table: AppliedTable, labels: dict[str, str]) -> AppliedTable:
+    """Copy a table's record, with the new names in ``labels`` for the labels that it refers to."""
     references = (replace_fields(r, label=labels.get(r.label, r.label)) for r in table.references)
     return replace_fields(table, references=tuple(references))

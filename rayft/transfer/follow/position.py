@@ -4,6 +4,10 @@ The position is a property of a ``RayftImport`` node. Every transaction of a sub
 replacing the fencing token on that node, and goes on only if the node still has the token of the
 subscriber's previous transaction. So the position is committed with the changes. A subscriber that
 another one has replaced, or whose graph was restored, can write nothing.
+
+``FencedGraph`` is the subscriber's handle to the graph. A session calls ``claim`` once, and then
+writes each batch in a ``writing`` block, in which ``store`` sets the new position. A *slot* is
+PostgreSQL's replication slot, whose name also identifies the node.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -107,7 +111,7 @@ class FencedGraph(JobHandle):
         self._token = self._committed_token = ""
         self._stack = ExitStack()
         self._transaction: Transaction | None = None
-        self._bytes = 0
+        self._bytes = 0  # the estimated size of the open transaction
         self._is_atomic = True
 
     def claim(self, address: str) -> StoredPosition:

@@ -7,6 +7,12 @@ planner first gives each table a *precedent*: the earlier decisions, which the p
 ``applied_table`` records the outcome for the next plan.
 
 These functions change nothing but the relations and mappings that they are given.
+
+For example, the first import guesses from the rows that ``code`` is the key of a table without a
+primary key. Later rows might suggest another column, but the precedent keeps ``code``. A
+``Relation`` is a table in today's catalog, ``old`` is its record from the previous plan, and
+``Lineage`` pairs the two. A *flag* is an option that the user has given, and the *graph type* is
+the graph's declared schema.
 """
 
 import hashlib
@@ -33,18 +39,18 @@ from rayft.transfer.sources.sql_tables import SqlTable
 from rayft.transfer.tables.csv_columns import GEOMETRY, NATIVE
 from rayft.transfer.tables.table import ForeignKey
 
-_WHOLE: Final = "whole decimal"
+_WHOLE_DECIMAL: Final = "whole decimal"
 # The types that a saved mapping has for a source type, besides ``NATIVE`` and that type itself.
 _PROPOSED_TYPES: Final = {
     DECIMAL: ("double", "long"),
     f"{DECIMAL}[]": ("double[]",),
-    _WHOLE: ("long",),
+    _WHOLE_DECIMAL: ("long",),
     GEOMETRY: ("point",),
     OTHER: ("string",),
 }
 
 
-def _flagged(relation: Relation, texts: Sequence[str]) -> dict[str, str]:
+def _flag_values_by_column(relation: Relation, texts: Sequence[str]) -> dict[str, str]:
     """Map the columns of a table that flags name to the flags' values."""
     pairs = (text.partition("=") for text in texts)
     named = ((name, value) for names, _, value in pairs for name in names.split(","))
@@ -58,7 +64,8 @@ def shape_of(relation: Relation, options: MappingOptions) -> str:
     keys = [relation.primary_key, *relation.unique_keys, relation.referred_columns]
     keys += [key.columns for key in relation.foreign_keys]
     flags = options.id, options.start, options.end, options.reference, options.extract
-    keys += [tuple(_flagged(relation, texts)) for texts in flags]
+    keys += [tuple(_flag_values_by_column(relation, texts)) for texts in flags]
+    # The flags that name this table alone: ``TABLE.none`` for no key, and ``TABLE=KIND``.
     named = (
         text.lower().removeprefix(relation.name.lower()) for text in (*options.id, *options.kind)
     )
@@ -100,7 +107,8 @@ def set_precedents(
         else:  # the table is new, or was skipped
             is_own = relation.is_recorded or relation not in is_chosen or relation.label in fixed
             relation.label = relation.label if is_own and relation.label not in written else ""
-            relation.relationship_type, relation.precedent = "", Precedent(taken)
+            relation.relationship_type = ""
+            relation.precedent = Precedent(taken)
 
 
 def _precedent(
@@ -125,14 +133,20 @@ def _precedent(
     foreign_keys = []
     references = []
     for one in (r for r in old.references if r.is_guessed and columns.keys() >= {*r.columns}):
-        own = tuple(columns[name] for name in one.columns)
+        referring_columns = tuple(columns[name] for name in one.columns)
+        # The reference leads to nodes that no followed table fills, or else to another table's
+        # rows.
         if (target := by_label.get(one.label)) is None:
-            references.append(Reference(own, one.label, one.key, type=one.type, create=one.create))
+            references.append(
+                Reference(referring_columns, one.label, one.key, type=one.type, create=one.create)
+            )
         elif successor := lineage.successor(target):
-            now = lineage.columns(target)
-            by_property = {c.property: now.get(c.name, "") for c in target.columns}
+            target_columns = lineage.columns(target)
+            by_property = {c.property: target_columns.get(c.name, "") for c in target.columns}
             if all(key := tuple(by_property.get(name, "") for name in one.key)):
-                foreign_keys.append(ForeignKey(own, successor.name, key, is_enforced=False))
+                foreign_keys.append(
+                    ForeignKey(referring_columns, successor.name, key, is_enforced=False)
+                )
     precedent = Precedent(taken, foreign_keys=tuple(foreign_keys), references=tuple(references))
     if old.shape != shape_of(relation, options):
         return precedent
@@ -212,29 +226,34 @@ def with_renamed_keys(
     def rekeyed(one: Reference) -> Reference:
         return replace(one, key=tuple(renamed.get((one.label, name), name) for name in one.key))
 
-    found = []
+    rekeyed_tables = []
     for table, mapping in tables:
         start, end = (one and rekeyed(one) for one in (mapping.start, mapping.end))
         references = tuple(map(rekeyed, mapping.references))
-        found.append((table, replace(mapping, start=start, end=end, references=references)))
-    return found
+        rekeyed_tables.append(
+            (table, replace(mapping, start=start, end=end, references=references))
+        )
+    return rekeyed_tables
 
 
 def _source_types(table: SqlTable) -> dict[str, str]:
     """Map each selected column to the name of its source type, with ``[]`` for an array."""
     kinds = ((column.name, column.type) for column in table.selected)
-    return {n: (_WHOLE if kind.is_whole else kind.name) + "[]" * kind.is_array for n, kind in kinds}
+    return {
+        n: (_WHOLE_DECIMAL if kind.is_whole else kind.name) + "[]" * kind.is_array
+        for n, kind in kinds
+    }
 
 
 def _saved_types(
     lineage: Lineage, table: SqlTable, saved: TableMapping
 ) -> dict[str, tuple[str, str]]:
     """Map each column to its type in the file, and the source type for which that was written."""
-    found = {name: (saved.column(name).type, kind) for name, kind in _source_types(table).items()}
+    types = {name: (saved.column(name).type, kind) for name, kind in _source_types(table).items()}
     for name, old in _earlier_columns(lineage, table):
-        if old.saved and old.saved[0] == found[name][0]:
-            found[name] = old.saved
-    return found
+        if old.saved and old.saved[0] == types[name][0]:
+            types[name] = old.saved
+    return types
 
 
 def with_source_types(
@@ -261,7 +280,10 @@ def with_earlier_types(lineage: Lineage, table: SqlTable, mapping: TableMapping)
     columns = dict(mapping.columns)
     source_types = _source_types(table)
     for name, old in _earlier_columns(lineage, table):
-        is_decimal = old.source_type == source_types[name] and old.source_type in (DECIMAL, _WHOLE)
+        is_decimal = old.source_type == source_types[name] and old.source_type in (
+            DECIMAL,
+            _WHOLE_DECIMAL,
+        )
         if is_decimal and not mapping.column(name).declared:
             columns[name] = replace(mapping.column(name), type=old.type)
     return replace(mapping, columns=columns)
@@ -315,8 +337,8 @@ def applied_table(
         )
     # A reference counts as guessed unless a foreign key, a flag or the file states it.
     stated = {name for key in relation.foreign_keys for name in key.columns}
-    targets = _flagged(relation, (*options.start, *options.end, *options.reference))
-    stated.update(_flagged(relation, options.extract), filter(targets.get, targets))
+    targets = _flag_values_by_column(relation, (*options.start, *options.end, *options.reference))
+    stated.update(_flag_values_by_column(relation, options.extract), filter(targets.get, targets))
     links = []
     for r in references:
         is_guessed = not (saved or stated & {*r.columns})

@@ -5,6 +5,11 @@ published. So only tables with such an identity are added, and one that loses it
 
 Each statement names one table. One with several would wait for a lock while it holds another, and
 could deadlock a migration.
+
+``snapshot.py`` calls ``read_publication`` and ``publish`` before each copy of the tables, and a
+running subscriber calls ``withdraw_unsafe`` regularly. A ``Member`` is a table or one of its
+partitions; a partitioned table itself has no rows. The *replica identity* is the columns by which
+PostgreSQL names the old row of an update or a delete.
 """
 
 from collections.abc import Iterator, Sequence
@@ -74,7 +79,7 @@ class Publication:
         """Yield the reasons why this user may not publish a table with these members."""
         if all(one.oid in self.published for one in members if one.has_rows):
             return
-        for one in _entries(members):
+        for one in _tables_to_list(members):
             if one.oid not in self.listed and not (self.is_own and one.is_owned):
                 yield (
                     f"this user may not publish {one.name}. Run as a superuser or as its owner: "
@@ -105,7 +110,7 @@ def publish(connection: Any, publication: Publication, members: Sequence[Member]
     SQL that this user may not run.
     """
     alter = f'ALTER PUBLICATION "{publication.name}"'
-    entries = _entries(members)
+    entries = _tables_to_list(members)
     warnings = []
     tables = ", ".join(f"ONLY {member.name}" for member in entries)
     remedy = f"{alter} SET TABLE {tables}"
@@ -141,14 +146,20 @@ def publish(connection: Any, publication: Publication, members: Sequence[Member]
     return warnings
 
 
-def _entries(members: Sequence[Member]) -> list[Member]:
+def _tables_to_list(members: Sequence[Member]) -> list[Member]:
     """Return the tables to list in a publication.
 
     Listing a partitioned table also publishes its future partitions. That is safe only if they get
     a primary key from it, because they do not inherit ``REPLICA IDENTITY FULL``.
     """
-    whole = {m.oid for m in members if m.oid == m.root and not m.has_rows and m.has_primary_key}
-    listed = (m for m in members if m.oid in whole or (m.has_rows and m.root not in whole))
+    listed_as_whole = {
+        m.oid for m in members if m.oid == m.root and not m.has_rows and m.has_primary_key
+    }
+    listed = (
+        m
+        for m in members
+        if m.oid in listed_as_whole or (m.has_rows and m.root not in listed_as_whole)
+    )
     return list({member.oid: member for member in listed}.values())
 
 

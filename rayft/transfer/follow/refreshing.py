@@ -7,6 +7,11 @@ be bad. Those rows become dead letters.
 Most bad rows are found before anything is written. If the servers still refuse the writes, as a
 trigger may, the rows are written in batches, and each refused batch is bisected until its bad rows
 are found.
+
+A *dead letter* is a row that the subscriber reports instead of applying it, and a ``Refusal`` is
+its reason. A ``Difference`` lists the writes that make the graph equal to the tables. Rows are
+identified by their table's *origin* (its name in messages) and their *line* (their number in the
+copy).
 """
 
 from collections import defaultdict
@@ -49,15 +54,19 @@ from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.refresh.writer import DifferenceWriter
 
 _OF_ROWS: Final = (*OF_ROWS, "Neo.ClientError.Transaction.TransactionHookFailed")
-_COMPARISONS_MAX: Final = 10  # a dead letter's entity keeps its values, which others may need
+# A refused row's entity keeps its old unique values, which can make further rows fail. So the
+# comparison is repeated, at most this often.
+_COMPARISONS_MAX: Final = 10
 _ATTEMPTS_MAX: Final = 4  # nodes are written in batches first, and then relationships
 _BATCH_ROWS: Final = 2_000
 _REFUSED_ROWS_MAX: Final = 1_000  # beyond this, the servers refuse more than single rows
 # The dead letter of a row that is written, except for its values for the node that it refers to.
-_PARTLY: Final = Refusal("another row has other values for the node it refers to", is_written=True)
+_PARTLY_WRITTEN: Final = Refusal(
+    "another row has other values for the node it refers to", is_written=True
+)
 
 
-def _is_of_rows(error: Exception) -> bool:
+def _may_be_caused_by_rows(error: Exception) -> bool:
     """Whether an error may be caused by the data of some rows, so that bisecting can help."""
     return not isinstance(error, QueryError) or error.code.startswith(_OF_ROWS)
 
@@ -88,7 +97,7 @@ class TableRefresh:
         self._refused: dict[str, dict[int, Refusal]] = defaultdict(dict)
         for mapped, screen in applier.screens.items():
             self._refused[mapped.table.origin] |= screen.refusals(mapped.table)
-        self._following: Following
+        self._following: Following  # the settings and findings of the last comparison
         self._comparison: TableComparison
 
     def compare(self, options: RefreshOptions) -> Difference:
@@ -119,8 +128,8 @@ class TableRefresh:
             except (GraphError, QueryError) as error:
                 attempts += 1
                 # Some writes may have been committed, so compare again before each further attempt.
-                goes_on = _is_of_rows(error) and attempts < _ATTEMPTS_MAX
-                if not (goes_on and self._write_in_batches(self.compare(options))):
+                may_retry = _may_be_caused_by_rows(error) and attempts < _ATTEMPTS_MAX
+                if not (may_retry and self._write_in_batches(self.compare(options))):
                     raise ImportStopped(
                         f"{first_reason(error)}. The refresh stopped, and its earlier writes stay. "
                         "Remove the cause and start the subscriber again."
@@ -215,10 +224,12 @@ class TableRefresh:
         for mapped, screen in self._applier.screens.items():
             origin = mapped.table.origin
             lines = (row.origin.line for row in following.bad_rows if row.origin.file == origin)
-            if refused := dict.fromkeys(lines, _PARTLY) | self._refused[origin]:
+            if refused := dict.fromkeys(lines, _PARTLY_WRITTEN) | self._refused[origin]:
                 rows = sql_table(mapped).with_lines(refused)
                 for line, name in screen.names.of_table(rows).items():
                     dead_letters.add(Place(screen.names, name), refused[line])
+            # Add the unlinked relationships of this table: its rows if those are relationships, and
+            # otherwise its foreign keys.
             types = {link.type for link in mapped.mapping.links()}
             for batch in following.unlinked:
                 is_own = batch.file == origin and batch.names[0][0] in types
@@ -231,10 +242,12 @@ class TableRefresh:
         Returns whether there were any.
         """
         for of_nodes in (True, False):
-            groups = [rows for rows in difference.rows(of_nodes=of_nodes) if len(_written(rows))]
+            groups = [
+                rows for rows in difference.rows(of_nodes=of_nodes) if len(_rows_to_write(rows))
+            ]
             refused: dict[int, Refusal] = {}
             for rows in groups:
-                numbers = _written(rows)
+                numbers = _rows_to_write(rows)
                 for start in range(0, len(numbers), _BATCH_ROWS):
                     part = rows.take(numbers[start : start + _BATCH_ROWS])
                     self._write_halves(difference, part, refused)
@@ -251,6 +264,7 @@ class TableRefresh:
         """Write some rows. If the servers refuse them, bisect them to find the bad ones."""
         if len(refused) > _REFUSED_ROWS_MAX:
             return
+        # Build a difference that has only these rows, as nodes or as relationships.
         count = sum(changes.row_count for changes in whole.labels.values())
         changes = {"": RefreshChanges(count, rows=[rows])}
         part = Difference({} if rows.ends else changes, changes if rows.ends else {})
@@ -263,7 +277,7 @@ class TableRefresh:
                 writer.write_nodes()
                 writer.write_relationships()
         except (GraphError, QueryError) as error:
-            if not _is_of_rows(error):
+            if not _may_be_caused_by_rows(error):
                 raise
             if len(rows.ids) == 1:
                 refused[rows.ids.item()] = Refusal(first_reason(error))
@@ -272,6 +286,6 @@ class TableRefresh:
                     self._write_halves(whole, rows.take(half), refused)
 
 
-def _written(rows: RefreshRows) -> IntArray:
+def _rows_to_write(rows: RefreshRows) -> IntArray:
     """Return the indexes of the rows that add or change an entity."""
     return distinct(np.concatenate([rows.added, rows.changed]))

@@ -11,6 +11,10 @@ A ``Link`` describes the relationships of one type between two labels. Its *ends
 (start) and 1 (end). For a foreign key, the *own* node is that of the referring row, and the *other*
 node is the one that it refers to. In arrays of ids, a negative id means that nothing was found, and
 ids from ``NEW`` on are provisional ids of entities that the batch creates.
+
+A *change* is the net insert, update or delete of one row, and is numbered within its table.
+``changes.new_changes[batch.lines - 1]`` gives the change number of each row of a converted batch,
+since lines count from 1.
 """
 
 from collections import defaultdict
@@ -55,14 +59,16 @@ class RelationshipChanges:
     """
 
     def __init__(self, database: JobHandle, nodes: NodeChanges, *, is_stream: bool = True) -> None:
-        self._is_stream = is_stream
+        self._is_stream = is_stream  # False if a refresh uses this class only for its lookups
         self._database = database
         self._nodes = nodes
         self._created_count = 0
-        self._kept: set[int] = set()
+        self._kept: set[int] = set()  # the stored relationships that a new row still stands for
         # The ids of the start and end node of each relationship that was looked up.
         self._ends: dict[int, tuple[int, int]] = {}
+        # the writes, by relationship type
         self.types: dict[str, RefreshChanges] = defaultdict(RefreshChanges)
+        # the writes of the foreign keys that are stored as properties
         self.foreign_keys: list[RefreshRows] = []
         self.kept_references: dict[str, list[int]] = defaultdict(list)  # by their types
         self.deleted: set[int] = set()
@@ -84,12 +90,12 @@ class RelationshipChanges:
             f"WHERE {condition or 'true'} AND a:{start} AND b:{end} AND r.{PART} IS NULL "
             f"RETURN collect(id(r)), collect(id(a)), collect(id(b)), count(r.{ROWS})"
         )
-        ((ids, starts, ends, shared),) = self._database.run(query, {"values": list(values)})
-        if shared and self._is_stream:
+        ((ids, starts, ends, shared_count),) = self._database.run(query, {"values": list(values)})
+        if shared_count and self._is_stream:
             raise RefreshNeeded(f"another source shares a relationship :{link.type}")
-        found = dict(zip(ids, zip(starts, ends, strict=True), strict=True))
-        self._ends |= found
-        return found
+        ends_by_id = dict(zip(ids, zip(starts, ends, strict=True), strict=True))
+        self._ends |= ends_by_id
+        return ends_by_id
 
     def at_nodes(self, link: Link, end: int, nodes: Sequence[int]) -> dict[int, tuple[int, int]]:
         """Like ``stored``, for the relationships that have one of ``nodes`` at the given end."""
@@ -109,7 +115,7 @@ class RelationshipChanges:
     def add_references(self, tables: Sequence[ChangedRows], nodes: Sequence[IntArray]) -> None:
         """Add the foreign keys of node tables. ``nodes`` has the node of each of their changes."""
         batches = [list(checked(changes.new.relationships())) for changes in tables]
-        # Look up the referred nodes of all tables together. ``_link`` consumes the results in
+        # Look up the referred nodes of all tables together. ``_link_table`` consumes the results in
         # order.
         referred = [
             keys for batch in chain(*batches) if (keys := _referred_keys(batch)) is not None
@@ -120,7 +126,7 @@ class RelationshipChanges:
         for changes, ids, of_table, keys_of_table in zip(
             tables, nodes, batches, resolved, strict=True
         ):
-            with_nodes += self._link(changes, ids, of_table, other_nodes, keys_of_table)
+            with_nodes += self._link_table(changes, ids, of_table, other_nodes, keys_of_table)
         # A foreign key that finds no node is stored as a property of the referring node. Compute
         # the writes that set and remove such properties.
         writes = stored_foreign_keys(self._database, with_nodes)
@@ -130,7 +136,7 @@ class RelationshipChanges:
             self.foreign_keys += keys_of_table.removals(self._database)
         self.deleted -= self._kept
 
-    def _link(
+    def _link_table(
         self,
         changes: ChangedRows,
         nodes: IntArray,
@@ -157,7 +163,7 @@ class RelationshipChanges:
                 labels = changes.table.mapping.labels[0], node_key(keys)[0]
                 link = links[batch.names[0][0], labels[::-1] if batch.own_end else labels]
                 others = next(other_nodes)
-                self._refer(link, own[others >= 0], others[others >= 0], present[link])
+                self._keep_or_create(link, own[others >= 0], others[others >= 0], present[link])
                 linked = np.array(sorted(present[link]), np.int64)
             batch = replace(batch, ends=[others, own] if batch.own_end else [own, others])
             self._note_unlinked(changes, batch)
@@ -172,13 +178,13 @@ class RelationshipChanges:
             found[ends[own_end]].append(relationship)
         return dict(found)
 
-    def _refer(
+    def _keep_or_create(
         self, link: Link, own: IntArray, others: IntArray, present: dict[int, list[int]]
     ) -> None:
         """Keep or create a relationship between each of the nodes ``own`` and its other node."""
         ends = [others, own] if link.ends.index(None) else [own, others]
         is_new = np.ones(len(own), np.bool_)
-        for row, (node, pair) in enumerate(zip(own.tolist(), _pairs(ends), strict=True)):
+        for row, (node, pair) in enumerate(zip(own.tolist(), _as_rows(ends), strict=True)):
             if equal := [one for one in present.get(node, ()) if self._ends[one] == pair]:
                 self._kept.add(equal[0])
                 self.kept_references[link.type].append(equal[0])
@@ -207,24 +213,24 @@ class RelationshipChanges:
             batch = replace(batch, keys=()).take(is_linked)
             # An updated row keeps its relationship only if both end nodes stay the same.
             ids = old_ids[changes.new_changes[batch.lines - 1]]
-            for row, pair in enumerate(_pairs(batch.ends)):
+            for row, pair in enumerate(_as_rows(batch.ends)):
                 if self._ends.get(ids.item(row)) != pair:
                     ids[row] = NEW
             self._kept.update(ids[ids < NEW].tolist())
             pending.append(MatchedRows(batch, ids, changes))
         # The remaining rows take over a deleted row's relationship, or else get a provisional id.
-        for (batch, ids, _), (_, changes, of_changes) in zip(pending, new, strict=True):
-            self._take_over(changes, batch, ids)
+        for (batch, ids, _), (_, changes, table_ids) in zip(pending, new, strict=True):
+            self._reuse_deleted(changes, batch, ids)
             count = int(np.count_nonzero(ids >= NEW))
             ids[ids >= NEW] = NEW + 1 + self._created_count + np.arange(count)
             self._created_count += count
-            of_changes[changes.new_changes[batch.lines - 1]] = ids
+            table_ids[changes.new_changes[batch.lines - 1]] = ids
         for rows in compared(self._database, pending, of_nodes=False):
             self.types[rows.names[0]].rows.append(rows)
         self.deleted -= self._kept
         return ids_by_table
 
-    def _take_over(self, changes: ChangedRows, batch: Batch, ids: IntArray) -> None:
+    def _reuse_deleted(self, changes: ChangedRows, batch: Batch, ids: IntArray) -> None:
         """Let new rows keep the relationships of deleted rows with the same ends and key."""
         (link,) = changes.table.mapping.links()
         # Only a row without a relationship, between two stored nodes, can take one over.
@@ -233,13 +239,13 @@ class RelationshipChanges:
             may_take_over &= ~mask[changes.new_changes[batch.lines - 1]]
         rows = np.flatnonzero(may_take_over)
         takers = batch.take(rows)
-        pairs = set(_pairs(takers.ends))
+        pairs = set(_as_rows(takers.ends))
         if not any(self._ends[one] in pairs for one in self.deleted - self._kept):
             return
         between = self.stored(link, "id(a) = value[0] AND id(b) = value[1]", [*map(list, pairs)])
         available = [one for one in between if one in self.deleted and one not in self._kept]
         key = list(batch.properties if batch.match_by is None else batch.match_by)
-        found = self._matched(takers, dict(enumerate(takers.ends)), key, available)
+        found = self._match_candidates(takers, dict(enumerate(takers.ends)), key, available)
         ids[rows] = np.where(found < 0, NEW, found)
         self._kept.update(found[found >= 0].tolist())
 
@@ -266,30 +272,31 @@ class RelationshipChanges:
             ends = dict(zip(known, end_nodes, strict=True))
             if known:
                 tests = (f"id({_NODES[end]}) = value[{n}]" for n, end in enumerate(known))
-                values = [[*pair] for pair in set(_pairs([*ends.values()])) if min(pair) >= 0]
+                values = [[*pair] for pair in set(_as_rows([*ends.values()])) if min(pair) >= 0]
                 candidates = self.stored(link, " AND ".join(tests), values)
+            # Neither end is known, so search by a property of the relationship.
             else:
                 values = [batch.properties[key[-1]].to_list()]
                 candidates = self.stored(link, f"r.{quoted_name(key[-1])} IN value", values)
-            ids = self._matched(
+            ids = self._match_candidates(
                 batch, ends, key, [one for one in candidates if one not in self.deleted]
             )
             self.deleted.update(ids[ids >= 0].tolist())
             yield batch, ids
 
-    def _matched(
+    def _match_candidates(
         self, batch: Batch, ends: dict[int, IntArray], key: list[str], candidates: list[int]
     ) -> IntArray:
         """Give each row a different candidate with the same ``ends`` and ``key``, or NOWHERE."""
         # Group the candidates by (ids of the end nodes..., hashes of the key's values...).
         stored: dict[Hashable, list[int]] = defaultdict(list)
         ids = np.array(candidates, np.int64)
-        for some, page in read_pages(self._database, ids, key, of_nodes=False):
+        for page_rows, page in read_pages(self._database, ids, key, of_nodes=False):
             hashes = (cell_hashes(column).tolist() for column in page)
-            for one, *cells in zip(ids[some].tolist(), *hashes, strict=True):
+            for one, *cells in zip(ids[page_rows].tolist(), *hashes, strict=True):
                 stored[*(self._ends[one][end] for end in ends), *cells].append(one)
         properties = as_stored(batch)
-        rows = _pairs([*ends.values(), *(cell_hashes(properties[name]) for name in key)])
+        rows = _as_rows([*ends.values(), *(cell_hashes(properties[name]) for name in key)])
         return np.array([stored[row].pop() if stored[row] else NOWHERE for row in rows], np.int64)
 
 
@@ -311,6 +318,6 @@ def _old_batches(old: MappedTable, known: list[int]) -> Iterator[Batch]:
     return MappedTable(old.table, replace(mapping, start=start, end=end)).relationships()
 
 
-def _pairs(columns: Sequence[IntArray]) -> list[tuple[int, ...]]:
+def _as_rows(columns: Sequence[IntArray]) -> list[tuple[int, ...]]:
     """Turn columns into rows, such as start ids and end ids into (start, end) tuples."""
     return list(zip(*(column.tolist() for column in columns), strict=True))

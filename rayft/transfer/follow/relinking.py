@@ -84,8 +84,8 @@ class Relinking:
         by_link: dict[Link, list[_Loose]] = defaultdict(list)
         for one in loose:
             by_link[one.entry.link].append(one)
-        for link, some in by_link.items():
-            self._look_up(link, some)
+        for link, of_link in by_link.items():
+            self._look_up(link, of_link)
         # Make dead letters of the changed rows' relationships that lack a node.
         tables_by_mapping = {names.mapped: names for names in self._links.values()}
         for mapped, batch in self._relationships.unlinked:
@@ -130,33 +130,33 @@ class Relinking:
                 yield from self._read_orphans(link, names, orphans)
 
     def _read_orphans(
-        self, link: Link, names: RowNames, found: dict[int, tuple[int, int]]
+        self, link: Link, names: RowNames, orphans: dict[int, tuple[int, int]]
     ) -> Iterator[_Loose]:
-        """Read the keys and properties that are needed to create the relationships ``found`` again.
+        """Read the keys and properties that are needed to create ``orphans`` again.
 
-        ``found`` maps their ids to the ids of their end nodes. The graph still has the old keys.
+        ``orphans`` maps their ids to the ids of their end nodes. The graph still has the old keys.
         """
         mapping = names.mapped.mapping
         key_values_by_end = []
         for end, reference in enumerate(link.ends):
             key = reference.key if reference else mapping.key_properties
             key_values_by_end.append(
-                self._read([ends[end] for ends in found.values()], key, of_nodes=True)
+                self._read([ends[end] for ends in orphans.values()], key, of_nodes=True)
             )
         keys = [
             (key_text(start), key_text(end)) for start, end in zip(*key_values_by_end, strict=True)
         ]
         if None in link.ends:
-            own = link.ends.index(None)
+            own_end = link.ends.index(None)
             for ends, key, lost in zip(
-                found.values(), keys, key_values_by_end[1 - own], strict=True
+                orphans.values(), keys, key_values_by_end[1 - own_end], strict=True
             ):
-                place = reference_place(names, link, ends[own])
-                yield _Loose(place, Unlinked(link, key, 1 - own), lost)
+                place = reference_place(names, link, ends[own_end])
+                yield _Loose(place, Unlinked(link, key, 1 - own_end), lost)
             return
         # The table's rows are relationships, so their properties must be carried over.
         stored = [mapping.column(n).name for n in mapping.own_columns(names.mapped.table.header)]
-        for key, row in zip(keys, self._read([*found], stored, of_nodes=False), strict=True):
+        for key, row in zip(keys, self._read([*orphans], stored, of_nodes=False), strict=True):
             if names.is_whole_row and any(isinstance(value, list | dict) for value in row):
                 raise RefreshNeeded(_FORMER_KEY.format(names.mapped.table.name))
             properties = dict(zip(stored, row, strict=True))
@@ -207,13 +207,15 @@ class Relinking:
             return
         mapped = self._links[link].mapped
         reference = next(filter(None, link.ends))
-        others = {n for one in mapped.mapping.references if one != reference for n in one.columns}
+        columns_of_other_keys = {
+            n for one in mapped.mapping.references if one != reference for n in one.columns
+        }
         ids = np.array([one.place.row for one in changed], np.int64)
         for key, name in mapped.stored_fallbacks(reference).items():
-            place = reference.columns.index(name)
-            cells = [one.values[place] if one.values else None for one in changed]
-            values, wrong = mapped.mapping.column(name).vector(cells)
-            if wrong or name in others:
+            position = reference.columns.index(name)
+            cells = [one.values[position] if one.values else None for one in changed]
+            values, errors = mapped.mapping.column(name).vector(cells)
+            if errors or name in columns_of_other_keys:
                 raise RefreshNeeded(f"rows of {mapped.table.name} have lost or found a key")
             rows = RefreshRows((), ids, (), {key: values}, {key: ids >= 0})
             self._relationships.foreign_keys.append(rows)

@@ -3,6 +3,10 @@
 One connection runs SQL. The other one creates and streams the slot. It also holds an advisory lock
 on the slot's name, because PostgreSQL reserves a slot only while it streams, and not during a
 refresh.
+
+A *slot* makes PostgreSQL keep its log from the slot's *position* (an LSN) on. A session calls
+``lock``, then ``create_slot`` if it must copy the tables again, and ``start``. From then on it
+calls ``receive`` for each message, and ``confirm`` when the graph has stored a position.
 """
 
 import hashlib
@@ -14,7 +18,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import wait
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from rayft.actors.base.thread_pool import ThreadPool
 from rayft.option_spelling import option
@@ -59,6 +63,14 @@ WHERE NOT granted AND locktype = 'relation' AND %s = ANY(pg_blocking_pids(pid))
 # The transient classes of SQLSTATE: a lost connection, a deadlock, exhausted resources, an object
 # in use, a lock timeout, and a shutdown.
 _TRANSIENT_STATES: Final = ("08", "40", "53", "55006", "55P03", "57")
+
+
+class _SlotRow(NamedTuple):
+    """A row of the query ``_SLOT``."""
+
+    is_ours: bool  # whether it is a pgoutput slot of this database
+    is_active: bool
+    position: str | None  # None if the slot has lost log that it needs
 
 
 def _driver() -> Any:
@@ -143,11 +155,12 @@ class Replication:
         self.slot = slot
         self.sql = connected(self.address)
         self._sql_process = self.sql.execute("SELECT pg_backend_pid()").fetchone()[0]
-        self._sender: Any = None
+        self._sender: Any = None  # the replication connection, served by a WAL sender
         self._sender_process = 0
         self.is_sql_busy = False  # whether another thread is using ``sql``
-        self._clock_offset, self._clocks_compared_at = 0.0, -math.inf
-        self._confirmed = 0
+        self._clock_offset = 0.0  # ``time.monotonic`` minus the source's clock
+        self._clocks_compared_at = -math.inf
+        self._confirmed = 0  # the position that the next status update reports
         self._heard_at = self._reported_at = 0.0
 
     def close(self) -> None:
@@ -170,7 +183,8 @@ class Replication:
         process = self._sender_process if on_sender else self._sql_process
         with ThreadPool(1) as thread, ExitStack() as stack:
             self.is_sql_busy = not on_sender
-            outcome, observer = thread.submit(work), None
+            outcome = thread.submit(work)
+            observer = None  # a further connection, which asks who blocks this one
             try:
                 while not wait([outcome], _WAITING_SECONDS).done:
                     if observer is None:
@@ -218,18 +232,19 @@ class Replication:
 
     def slot_position(self) -> int | None:
         """Return the position from which the slot has all changes, or None if it is lost."""
-        found = self._find_slot()
-        return lsn_number(found[2]) if found and found[2] else None
+        slot = self._find_slot()
+        return lsn_number(slot.position) if slot and slot.position else None
 
-    def _find_slot(self) -> Any:
-        """Return the slot's row (is ours, is active, position or None if lost), if any."""
-        found = self.sql.execute(_SLOT, [self.slot]).fetchone()
-        if found and not found[0]:
+    def _find_slot(self) -> _SlotRow | None:
+        """Return the slot, if it exists. Raises ``FileProblem`` if it is another program's."""
+        row = self.sql.execute(_SLOT, [self.slot]).fetchone()
+        slot = _SlotRow(*row) if row else None
+        if slot and not slot.is_ours:
             raise FileProblem(
                 f"the replication slot {self.slot} belongs to another database or program. Choose "
                 f"another name with {option('slot')}"
             )
-        return found
+        return slot
 
     def slots(self) -> list[str]:
         """Return the names of all replication slots of the source's database."""
@@ -275,7 +290,8 @@ class Replication:
 
     def receive(self, timeout: float) -> bytes | None:
         """Return the next message, or None if none has arrived within ``timeout`` seconds."""
-        link, now = self._sender.pgconn, time.monotonic()
+        link = self._sender.pgconn
+        now = time.monotonic()
         if now - self._reported_at > _STATUS_SECONDS:
             self.report(wants_reply=True)
         # This read does not block. The size is 0 if nothing has arrived, and negative at the end.

@@ -25,17 +25,17 @@ PATIENCE_SECONDS: Final = 10.0
 class _Reports:
     """Translates a subscriber's status to job reports."""
 
-    def __init__(self, memory: JobContext) -> None:
-        self._memory = memory
+    def __init__(self, context: JobContext) -> None:
+        self._context = context
         self._is_active = False  # whether this process, and no other subscriber, does the work
         self.has_failed = False
 
     def describe(self) -> JobReport | None:
         """Return the report for the current status, or None if there is nothing to report."""
-        memory = self._memory
-        status = self._memory.progress.status()
+        context = self._context
+        status = self._context.progress.status()
         is_importing = status.state == "refreshing" and status.lag_seconds >= PATIENCE_SECONDS
-        if memory.has_slot or is_importing or status.state == "waiting":
+        if context.has_slot or is_importing or status.state == "waiting":
             self._is_active = status.state != "waiting"
         has_trouble = self.has_failed or status.state == "reconnecting"
         if not status.slot or not (self._is_active or has_trouble):
@@ -49,8 +49,8 @@ class _Reports:
             JobKind.POSTGRESQL,
             status.slot,
             self._state(status),
-            detail=memory.address.without_secrets(detail) if is_unusual else "",
-            error=memory.address.without_secrets(status.last_error),
+            detail=context.address.without_secrets(detail) if is_unusual else "",
+            error=context.address.without_secrets(status.last_error),
             success_seconds=lag if status.state == "following" else None,
             lag_seconds=lag,
             set_aside=status.set_aside,
@@ -66,10 +66,10 @@ class _Reports:
 
 
 @contextmanager
-def reported(graph: JobHandle, memory: JobContext) -> Iterator[None]:
+def reported(graph: JobHandle, context: JobContext) -> Iterator[None]:
     """Report the subscriber that runs within the ``with`` block, and how it ends."""
-    reports = _Reports(memory)
-    with JobReporter(graph.db, reports.describe, memory.progress.report):
+    reports = _Reports(context)
+    with JobReporter(graph.db, reports.describe, context.progress.report):
         try:
             yield
         except Exception:

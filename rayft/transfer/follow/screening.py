@@ -5,6 +5,12 @@ Both the refresh and the stream pass their rows through a table's ``RowScreen``.
 makes such a row fit, the screen removes its dead letter and lets the row pass.
 
 While a row is a dead letter, its node or relationship stays as it was.
+
+A *dead letter* is a row that the subscriber reports instead of applying it. It is kept under the
+row's *name*, the texts of its identifying columns (``row_names.py``). ``refusals`` checks a table's
+rows, and ``screen_changes`` updates the dead letters for a batch of changes. For example, an update
+sets a ``numeric`` to a value that no Float equals. The row becomes a dead letter, and its node
+keeps the old value until another update makes the row fit.
 """
 
 from collections.abc import Iterator, Sequence
@@ -55,13 +61,15 @@ class RowScreen:
         self._mapping = mapping
         references = (*mapping.ends, *mapping.references)
         used = {*mapping.key, *(name for one in references for name in one.columns)}
-        self._used = {name for name in table.header if name in used or mapping.column(name).name}
-        types = {one.name: one.type for one in table.selected if one.name in self._used}
+        self._used_columns = {
+            name for name in table.header if name in used or mapping.column(name).name
+        }
+        types = {one.name: one.type for one in table.selected if one.name in self._used_columns}
         # The columns whose values may fail to convert, and must be checked one by one.
-        self._doubtful = [
+        self._checked_columns = [
             n for n, kind in types.items() if not _always_fits(mapping.column(n), kind)
         ]
-        self._lists = {name for name, kind in types.items() if kind.is_array}
+        self._array_columns = {name for name, kind in types.items() if kind.is_array}
         ends = [] if table.may_lack_ends else nullable_ends(table, mapping)
         # The columns of the key, or of a relationship's ends, that must be checked for nulls.
         self._nullable_key = ends if mapping.ends else table.nullable_columns & {*mapping.key}
@@ -91,32 +99,36 @@ class RowScreen:
 
         A list is measured in its encoded form, which can be larger than its text.
         """
-        found = {
-            line: {name: size for name, size in cells.items() if name in self._used}
+        sizes_by_line = {
+            line: {name: size for name, size in cells.items() if name in self._used_columns}
             for line, cells in table.large_cells.items()
         }
-        lists = [line for line, sizes in found.items() if not self._lists.isdisjoint(sizes)]
+        lists = [
+            line
+            for line, sizes in sizes_by_line.items()
+            if not self._array_columns.isdisjoint(sizes)
+        ]
         if not lists:
-            return found
+            return sizes_by_line
         for block in table.with_lines(lists).blocks():
             for row, line in enumerate(block.lines.tolist()):
-                for name in self._lists.intersection(found[line]):
+                for name in self._array_columns.intersection(sizes_by_line[line]):
                     value = block.columns[table.header.index(name)][row]
-                    found[line][name] = len(encode_value(value))
-        return found
+                    sizes_by_line[line][name] = len(encode_value(value))
+        return sizes_by_line
 
     def _misfits(self, table: Table) -> Iterator[tuple[int, Refusal]]:
         """Yield (line, refusal) for each value that does not convert, and for each null key."""
         has_ends = bool(self._mapping.ends)  # a null end removes the row's relationship
-        if not (self._doubtful or self._nullable_key):
+        if not (self._checked_columns or self._nullable_key):
             return
         for block in table.blocks():
-            for name in dict.fromkeys([*self._doubtful, *self._nullable_key]):
+            for name in dict.fromkeys([*self._checked_columns, *self._nullable_key]):
                 column = self._mapping.column(name)
                 cells = column.cleaned(block.columns[table.header.index(name)])
-                vector, wrong = column.vector(cells, table.allows_nested)
+                vector, errors = column.vector(cells, table.allows_nested)
                 refusal = Refusal(f"the value of {name} does not fit the type {column.type}", name)
-                yield from ((block.lines.item(row), refusal) for row in sorted(wrong))
+                yield from ((block.lines.item(row), refusal) for row in sorted(errors))
                 if name in self._nullable_key:
                     refusal = Refusal(f"its key {name} is null", name, is_written=has_ends)
                     for line in block.lines[vector.null_mask()].tolist():
@@ -138,11 +150,14 @@ class RowScreen:
         if not (refused or dead_letters.has_any(names)):
             return rows
         # Map the number of each change to the name of its old row, and to that of its new row.
-        old, new = (
-            {numbers.item(line - 1): name for line, name in names.of_table(some.table).items()}
-            for some, numbers in ((rows.old, rows.old_changes), (rows.new, rows.new_changes))
+        old_names, new_names = (
+            {
+                numbers.item(line - 1): name
+                for line, name in names.of_table(table_rows.table).items()
+            }
+            for table_rows, numbers in ((rows.old, rows.old_changes), (rows.new, rows.new_changes))
         )
-        for name in (*old.values(), *new.values()):
+        for name in (*old_names.values(), *new_names.values()):
             entries = dead_letters.at(Place(names, name))
             # The entry may be that of another row with this key.
             is_unclear = names.has_key and rows.table.may_repeat_keys and None not in name
@@ -151,7 +166,7 @@ class RowScreen:
         # Remove the old rows' dead letters. A row that is still bad gets a new one below.
         old_entries = {
             number: dead_letters.take(Place(names, name), only_one=self._may_repeat(name))
-            for number, name in old.items()
+            for number, name in old_names.items()
         }
         changes = list(rows.changes)
         for number, change in enumerate(changes):
@@ -160,14 +175,14 @@ class RowScreen:
             left_out = [one for one in entries if not (isinstance(one, Refusal) and one.is_written)]
             refusal = refused.get(number)
             if left_out:
-                refusal = refusal or self._lasting(rows, change, left_out)
-                change = self._retried(rows, change, old[number], left_out)
+                refusal = refusal or self._lasting_refusal(rows, change, left_out)
+                change = self._with_identifying_columns(rows, change, old_names[number], left_out)
             if refusal:
-                dead_letters.add(Place(names, new[number]), refusal)
+                dead_letters.add(Place(names, new_names[number]), refusal)
             if refusal and not refusal.is_written:
                 # Do not write the new row. If the row's name is unchanged, its entity stays as it
                 # is. Otherwise the change becomes a deletion of the old row.
-                entity_stays = old.get(number) == new[number] and not names.is_whole_row
+                entity_stays = old_names.get(number) == new_names[number] and not names.is_whole_row
                 change = SelectedChange(None if entity_stays else change.old, None)
             changes[number] = change
         return rows if changes == rows.changes else rows.table.converted(changes)
@@ -176,7 +191,7 @@ class RowScreen:
         """Whether several rows of the table may have this name."""
         return self.names.is_whole_row or None in name
 
-    def _lasting(
+    def _lasting_refusal(
         self, rows: ChangedRows, change: SelectedChange, entries: Sequence[Entry]
     ) -> Refusal | None:
         """Return a row's earlier refusal, if an update has left the bad value unchanged."""
@@ -187,7 +202,7 @@ class RowScreen:
                 return one
         raise rows.table.lacks_value(min(change.unsent))
 
-    def _retried(
+    def _with_identifying_columns(
         self, rows: ChangedRows, change: SelectedChange, name: RowName, entries: Sequence[Entry]
     ) -> SelectedChange:
         """Reduce a dead letter's old row to the columns that find its entity, if any."""

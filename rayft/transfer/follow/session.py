@@ -2,9 +2,9 @@
 
 ``FollowJob`` creates a session once it has connected to PostgreSQL, locked the replication slot,
 and claimed the graph's stored position. If the slot can resume at that position and the plan is
-unchanged, the session streams from there (``_continued``). Otherwise it replaces the slot, and
-refreshes the graph from the new slot's snapshot first (``_refreshed``). It then applies changes
-until an exception ends it.
+unchanged, the session streams from there (``_resume_stream``). Otherwise it replaces the slot, and
+refreshes the graph from the new slot's snapshot first (``_refresh_and_stream``). It then applies
+changes until an exception ends it.
 
 The *position* is a place in PostgreSQL's log (an LSN) up to which the graph has all changes. A
 *plan* maps the tables to the graph (``planning.py``), and plans are compared by their digest. An
@@ -61,10 +61,10 @@ class JobContext:
     options: RefreshOptions
     address: SourceAddress
     progress: FollowProgress
-    followed: FollowedPlan | None = None
-    refresh_reason: str = ""
+    followed: FollowedPlan | None = None  # the current plan, once there is one
+    refresh_reason: str = ""  # why the next session must refresh; empty if it need not
     has_slot: bool = False  # whether the source keeps its log for this job
-    failed_readings: int = 0
+    failed_readings: int = 0  # how often in a row the copy of the tables has failed
     unreadable: UnreadableTables = field(default_factory=UnreadableTables)
     copying_since: float | None = None  # the first attempt of a copy that has not succeeded yet
 
@@ -73,10 +73,10 @@ class Session:
     """Resumes or refreshes the graph, and then streams changes into it."""
 
     def __init__(
-        self, memory: JobContext, source: Replication, graph: FencedGraph, stored: StoredPosition
+        self, context: JobContext, source: Replication, graph: FencedGraph, stored: StoredPosition
     ) -> None:
-        self._memory = memory
-        self._progress = memory.progress
+        self._context = context
+        self._progress = context.progress
         self._source = source
         self._graph = graph
         self._stored = stored
@@ -88,28 +88,28 @@ class Session:
             self._applied is None or self._applied.source == self._database
         )
         if self._is_same_source and earlier != self._history:
-            self._progress.report_once([switchover_warning(memory.address, source.slot)])
+            self._progress.report_once([switchover_warning(context.address, source.slot)])
         self._checked_at = time.monotonic()
 
     def run(self, on_following: Callable[[], None]) -> None:
         """Bring the graph up to date, and stream changes until an exception is raised."""
-        stream = self._continued() or self._refreshed()
-        assert self._memory.followed is not None
-        applier = self._memory.followed.applier
+        stream = self._resume_stream() or self._refresh_and_stream()
+        assert self._context.followed is not None
+        applier = self._context.followed.applier
         applier.check_privileges(self._graph)
         if not stream.is_draining:
             on_following()
             self._progress.set_dead_letters(*applier.dead_letters.summary())
             self._progress.advance(stream.position)
             self._progress.enter("following")
-        sweeper = SlotSweeper(self._memory.address, self._source.slot)
+        sweeper = SlotSweeper(self._context.address, self._source.slot)
         while True:
             self._graph.check_stop()
             stream.step()
             if not stream.is_draining:
                 sweeper.step(stream.position)
 
-    def _check(self) -> None:
+    def _check_still_running(self) -> None:
         """Raise if the job is stopped or fenced off, and unpublish tables that became unsafe."""
         self._graph.check_stop()
         if time.monotonic() > self._checked_at + _CHECK_SECONDS:
@@ -118,19 +118,19 @@ class Session:
             if not self._source.is_sql_busy:
                 withdraw_unsafe(self._source.sql, self._source.slot)
 
-    def _identity(self) -> dict[str, Any]:
+    def _source_fields(self) -> dict[str, Any]:
         """Return the fields of the ``StoredPosition`` that identify the source."""
-        return {"history": str(self._history), "address": str(self._memory.address)}
+        return {"history": str(self._history), "address": str(self._context.address)}
 
     # ----------------------------------------------------------------- plans
 
     @contextmanager
     def _planned(self, mode: Reading) -> Iterator[tuple[FollowPlan, FollowedPlan, int]]:
         """Plan, and yield the slot's position too. The copied rows last until the block ends."""
-        memory = self._memory
+        context = self._context
         graph = self._graph
         stored = self._stored
-        since = memory.copying_since
+        since = context.copying_since
         gives_way = since is None or time.monotonic() < since + _GIVING_WAY_SECONDS_MAX
         schema = schema_version(graph)
         # Only the first import refuses a table that cannot be followed. Later plans leave it out.
@@ -140,12 +140,12 @@ class Session:
             graph,
             mode,
             self._progress,
-            self._check,
-            memory.unreadable,
+            self._check_still_running,
+            context.unreadable,
             is_strict=is_strict,
             gives_way=gives_way,
         ) as snapshot:
-            plan = Planner(memory.request, graph, snapshot, self._database, self._applied).plan()
+            plan = Planner(context.request, graph, snapshot, self._database, self._applied).plan()
             applier = Applier(plan.tables)
             applier.dead_letters.tables = plan.left_out
             yield plan, FollowedPlan(applier, plan.digest, plan.watch, schema), snapshot.position
@@ -165,7 +165,7 @@ class Session:
 
     def _is_current(self) -> bool:
         """Plan again without rows, and return whether the plan is unchanged."""
-        followed = self._memory.followed
+        followed = self._context.followed
         assert followed is not None
         if outline := self._outline(followed.digest):
             followed.watch = outline.watch
@@ -173,8 +173,8 @@ class Session:
             followed.applier.dead_letters.tables = outline.applier.dead_letters.tables
         return outline is not None
 
-    def _stream(self, position: int) -> ChangeStream:
-        followed = self._memory.followed
+    def _new_stream(self, position: int) -> ChangeStream:
+        followed = self._context.followed
         assert followed is not None
         return ChangeStream(
             self._source, self._graph, followed, self._progress, position, self._is_current
@@ -182,7 +182,7 @@ class Session:
 
     # ----------------------------------------------------------------- continuing
 
-    def _gap(self, slot_position: int | None) -> str:
+    def _why_not_resumable(self, slot_position: int | None) -> str:
         """Return why the slot cannot resume at the graph's position, or an empty string."""
         stored = self._stored
         if not stored.history:
@@ -197,37 +197,41 @@ class Session:
             return "the graph is older than the slot"
         return ""
 
-    def _continued(self) -> ChangeStream | None:
+    def _resume_stream(self) -> ChangeStream | None:
         """Resume the stream at the graph's position. Returns None if a refresh is needed."""
-        memory = self._memory
+        context = self._context
         stored = self._stored
         slot_position = self._source.slot_position()
-        memory.has_slot = slot_position is not None
-        memory.refresh_reason = memory.refresh_reason or self._gap(slot_position)
-        if memory.refresh_reason or slot_position is None:
+        context.has_slot = slot_position is not None
+        context.refresh_reason = context.refresh_reason or self._why_not_resumable(slot_position)
+        if context.refresh_reason or slot_position is None:
             return None
-        if not (memory.followed and memory.followed.digest == stored.digest):
-            memory.followed = self._outline(stored.digest)
-        if memory.followed is None:
-            memory.refresh_reason = "the mapping or the tables have changed"
+        if not (context.followed and context.followed.digest == stored.digest):
+            context.followed = self._outline(stored.digest)
+        if context.followed is None:
+            context.refresh_reason = "the mapping or the tables have changed"
             return None
-        stream = self._stream(stored.position)
+        stream = self._new_stream(stored.position)
         stream.start(slot_position, stored.last_commit)
-        if not memory.followed.applier.dead_letters.reach(stored.position, stored.dead_letter_rows):
+        # The dead letters (rows that could not be applied) are only in memory. If they are not
+        # known, the stream applies what is committed so far, and then asks for a refresh.
+        if not context.followed.applier.dead_letters.reach(
+            stored.position, stored.dead_letter_rows
+        ):
             stream.drain("there are dead letters")
-        elif self._identity() != {"history": stored.history, "address": stored.address}:
+        elif self._source_fields() != {"history": stored.history, "address": stored.address}:
             with self._graph.writing():
-                self._graph.store(**self._identity())
+                self._graph.store(**self._source_fields())
         return stream
 
     # ----------------------------------------------------------------- refreshing
 
-    def _refreshed(self) -> ChangeStream:
+    def _refresh_and_stream(self) -> ChangeStream:
         """Replace the slot, make the graph equal to its snapshot, and stream from there."""
-        memory = self._memory
+        context = self._context
         source = self._source
         graph = self._graph
-        self._progress.enter("refreshing", memory.refresh_reason)
+        self._progress.enter("refreshing", context.refresh_reason)
         with graph.writing():
             # Until the refresh has ended, the position 0 tells any later session to refresh again.
             graph.store(position=0)
@@ -241,31 +245,31 @@ class Session:
             with suppress(Exception):
                 source.release_snapshot()  # fails if the lock is lost, and with it the slot
                 source.drop_slot()
-                memory.has_slot = False
+                context.has_slot = False
                 # A first import that fails for good leaves neither a publication nor a position.
                 if not self._stored.history and not isinstance(error, Interrupted):
                     drop_publication(source.sql, source.slot)
                     graph.forget()
             raise
-        memory.refresh_reason = ""
-        memory.has_slot = True
-        memory.failed_readings = 0
-        memory.unreadable = UnreadableTables()
+        context.refresh_reason = ""
+        context.has_slot = True
+        context.failed_readings = 0
+        context.unreadable = UnreadableTables()
         self._progress.count_refresh()
-        stream = self._stream(position)
+        stream = self._new_stream(position)
         stream.start()
         return stream
 
     def _refresh(self) -> int:
         """Copy the tables at a new slot's position, apply them, and return that position."""
-        memory = self._memory
+        context = self._context
         is_read = False
-        memory.copying_since = memory.copying_since or time.monotonic()
+        context.copying_since = context.copying_since or time.monotonic()
         version = self._catalog_version()
         try:
             with self._planned(Reading.NEW_SLOT) as (plan, followed, position):
                 is_read = True
-                memory.copying_since = None
+                context.copying_since = None
                 self._source.release_snapshot()
                 self._apply(plan, followed, position)
                 return position
@@ -276,9 +280,9 @@ class Session:
             self._source.release_snapshot()  # if the source is gone, that is the cause
             if isinstance(problem, SourceChanged) or self._catalog_version() != version:
                 raise CopyAbandoned(str(problem).removesuffix(". Nothing was written")) from None
-            if not memory.unreadable.count_failure():
-                memory.failed_readings += 1
-            if not self._stored.history or memory.failed_readings >= _READINGS_MAX:
+            if not context.unreadable.count_failure():
+                context.failed_readings += 1
+            if not self._stored.history or context.failed_readings >= _READINGS_MAX:
                 raise
             raise Interrupted(str(problem)) from None
 
@@ -300,23 +304,26 @@ class Session:
             raise FileProblem("\n".join([cause, *plan.exposures, remedy]))
         owned = followed.applier.patterns()
         graph.check_not_followed(owned)
-        goes_on(graph, [])
+        goes_on(graph, [])  # raises if another import was interrupted
         pairs = zip(tables, plan.migration.tables, strict=True)
         former_keys = {t.table.origin: r.former_key for t, r in pairs if r.former_key is not None}
         refresh = TableRefresh(
-            graph, followed.applier, former_keys, self._check, has_filled=self._is_same_source
+            graph,
+            followed.applier,
+            former_keys,
+            self._check_still_running,
+            has_filled=self._is_same_source,
         )
         # ``max_removed`` protects against following a wrong database. It does not apply if the
         # source is the same as before.
-
-        options = self._memory.options
+        options = self._context.options
         if self._is_same_source:
             options = replace(options, max_removed=1.0)
         # The comparison comes before the first write, since it may refuse the refresh. After a
         # migration it must be made (again), because the graph's names have changed.
         is_migrated = bool(plan.applied.steps or plan.migration.constraints)
         if is_migrated and options.max_removed < 1:
-            self._guard(plan)
+            self._refuse_wrong_source(plan)
             refresh.compare(options)
         if is_migrated:
             is_constrained = self._migrate(plan, followed)
@@ -327,18 +334,22 @@ class Session:
         # The refresh's last transaction stores the position, and the mapping with nothing pending.
         settled = tuple(replace_fields(one, former_key=None) for one in plan.applied.tables)
         applied = replace_fields(plan.applied, tables=settled, steps=())
-        fields = {"position": position, "last_commit": commit_mark(position), **self._identity()}
+        fields = {
+            "position": position,
+            "last_commit": commit_mark(position),
+            **self._source_fields(),
+        }
         fields |= {"digest": plan.digest, "owns": owned, "applied": applied.encode()}
         summary = refresh.write(difference, options, fields)
         self._applied = applied
-        self._memory.followed = followed
+        self._context.followed = followed
         self._stored = replace(self._stored, history=str(self._history))
         if not is_constrained:
-            self._constrain(plan, is_final=False)
+            self._add_key_constraints(plan, is_final=False)
         progress.report_once([f"note: {note}" for note in plan.plan.late_notes()])
         progress.report(str(summary))
 
-    def _guard(self, plan: FollowPlan) -> None:
+    def _refuse_wrong_source(self, plan: FollowPlan) -> None:
         """Raise ``FileProblem`` if a new source lacks tables, and so looks like a wrong one."""
         flag = option("max-removed", 1)
         if lost := [str(one.scope) for one in plan.applied.steps if one.action == "delete"]:
@@ -357,13 +368,13 @@ class Session:
             self._progress.report(f"migration: {describe_step(step)}")
         drop_constraints(graph, plan.migration.constraints)
         run_steps(graph, plan.applied)
-        is_constrained = self._constrain(plan, is_final=not self._stored.history)
+        is_constrained = self._add_key_constraints(plan, is_final=not self._stored.history)
         # The subscriber's own changes of constraints must not look like a reason to plan again.
         if was_schema_unchanged:
             followed.schema = schema_version(graph)
         return is_constrained
 
-    def _constrain(self, plan: FollowPlan, *, is_final: bool) -> bool:
+    def _add_key_constraints(self, plan: FollowPlan, *, is_final: bool) -> bool:
         """Give the keys their constraints. A new key may repeat until the refresh has ended."""
         try:
             constrain_keys(self._graph, plan.plan.tables)

@@ -5,6 +5,11 @@ tables are chosen, it checks that they can be replicated, publishes them, and cr
 then reads the rows in the snapshot that the slot exports, so that the stream continues exactly
 where the copy ends. With ``Reading.OUTLINE`` it reads only the tables' definitions, which is enough
 to tell whether the plan has changed.
+
+The import calls back in this order: ``recognize`` when it has chosen the tables, ``prepare`` before
+it reads them, ``check_catalog`` when it has locked them, and ``on_rows`` while rows arrive. To
+*publish* a table is to add it to PostgreSQL's publication, so that its changes are streamed. A
+table's *members* are the table itself and its partitions.
 """
 
 import time
@@ -137,8 +142,10 @@ class SourceSnapshot(ExternalSources):
         self._gives_way = gives_way
         self.unreadable = unreadable
         self._request: TableRequest | None = None
-        self._looked_at = time.monotonic()
+        self._waiters_checked_at = time.monotonic()
         # What the mapping depends on may change from here on, and the stream then plans again.
+        # Read the digest of the other tables and the declared keys first. If those change from here
+        # on, the stream notices that, and plans again.
         self._rest = catalog_version(source.sql, [], [], source.slot).rest
         self.on_chosen: Callable[[Sequence[Relation]], None] = lambda chosen: None
         self.members: dict[int, list[Member]] = {}  # by OID, a table's parts that store rows
@@ -232,7 +239,6 @@ class SourceSnapshot(ExternalSources):
                 fit_members += members
         # An unfit table is an error only if the user wants it: the tables are named, the graph
         # knows the table, or it is published. Without a publication, all tables count as wanted.
-
         is_asked = not publication.published or bool(self._request and self._request.names)
         refused = [
             problem
@@ -259,8 +265,12 @@ class SourceSnapshot(ExternalSources):
         """Check whether the copy must stop, while the server's ``process`` sends rows."""
         with self._within_copy():
             self._check()
-            if process and self._gives_way and time.monotonic() > self._looked_at + _YIELD_SECONDS:
-                self._looked_at = time.monotonic()
+            if (
+                process
+                and self._gives_way
+                and time.monotonic() > self._waiters_checked_at + _YIELD_SECONDS
+            ):
+                self._waiters_checked_at = time.monotonic()
                 if self.source.blocks_others(process):
                     raise SourceChanged("the copy has given way to a session that locks a table")
 
