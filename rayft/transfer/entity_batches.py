@@ -83,6 +83,17 @@ class Keys:
         return replace(self, values=taken(self.values, rows))
 
 
+@dataclass(frozen=True, slots=True, eq=False)
+class BatchTable:
+    """The table of a batch, as far as ``repetition.py`` needs to know it."""
+
+    name: str = ""
+    guessed_key: tuple[str, ...] = ()  # the columns of its key, if that is a guess
+    is_recognized: bool = False  # whether an earlier version of it was loaded
+    loaded_row_count: int = 0  # how many of its first rows are known to have been loaded
+    skips_existing: bool = False  # whether the user has said that its equal rows are repetitions
+
+
 @dataclass(frozen=True, slots=True)
 class Batch:
     """Rows of one imported file: all nodes, or all relationships."""
@@ -104,7 +115,7 @@ class Batch:
     # The properties of ``match_by`` whose type the user has stated. A refresh converts their stored
     # values. Other keys stay as they are stored, such as the integer 7 that the text "7" has found.
     retyped: tuple[str, ...] = ()
-    guessed: tuple[str, ...] = ()  # the table's name and its key's columns, if that key is a guess
+    table: BatchTable | None = None  # None for the rows of a whole graph
     # For nodes without ``match_by``: the properties by which a refresh pairs a changed row with a
     # node that would otherwise be deleted. None means that a new node replaces the old one.
     paired_by: tuple[str, ...] | None = None

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from rayft.client.job_handle import JobHandle
-from rayft.option_spelling import either, option, spelled
+from rayft.option_spelling import Option, either, option, spelled
 from rayft.tool_output import ToolOutput
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.files import Files, Location, find_files
@@ -19,11 +19,13 @@ from rayft.transfer.mapping.description import describe
 from rayft.transfer.mapping.mapping_file import MappingFile, earlier_mapping
 from rayft.transfer.mapping.options import MappingOptions
 from rayft.transfer.mapping.proposal import Proposal
-from rayft.transfer.mapping.remembered import with_answers
+from rayft.transfer.mapping.recorded_table import RecordedTable
+from rayft.transfer.mapping.remembered import as_options, with_answers
 from rayft.transfer.mapping.rounding import refuse_rounding
+from rayft.transfer.mapping.row_answers import RowAnswers, appends_again
 from rayft.transfer.plan import ImportPlan, carried_out, propose_for, saved_proposal
 from rayft.transfer.questions import Choice, OpenQuestions, Question
-from rayft.transfer.recalling import open_with_records
+from rayft.transfer.recalling import open_with_records, records_of_files
 from rayft.transfer.refresh.run import refresh_plan
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.script_runner import check_script
@@ -71,10 +73,11 @@ class FileImport(ExitStack):
         if saved:
             while files.questions and self.ask(files.questions):
                 files = self._open(locations, saved)
+            tables = self._options.tables.of_files(saved.options)
+            files.records = records_of_files(self._target, tables.part) if self._target else ()
             proposal = saved_proposal(files, saved)
             for table, mapping in proposal.tables:
                 refuse_rounding(table, mapping, saved.rounding[table])
-            tables = self._options.tables.of_files(saved.options)
         else:
             files, proposal = self._settled(locations, files)
             tables = self._options.tables
@@ -82,7 +85,8 @@ class FileImport(ExitStack):
             output.note(
                 f"Next time, add: {spelled(flag for one in self._answers for flag in one.flags)}"
             )
-        plan = ImportPlan.of(files, proposal, tables, append=options.append)
+        plan = ImportPlan.of(files, proposal, tables, self._row_answers())
+        self._recall_row_answers(plan)
         if options.save_mapping:
             plan = plan.save(options.save_mapping, saved)
         # The headers of neo4j-admin state the mapping already, and an export may have hundreds of
@@ -102,6 +106,33 @@ class FileImport(ExitStack):
         self.callback(self._add_late_notes, plan)
         return plan
 
+    def _row_answers(self) -> RowAnswers:
+        options = self._options
+        if options.append and options.skip_existing:
+            raise FileProblem(
+                f"nothing was imported: choose either {option('append', True)} or "
+                f"{option('skip-existing', True)}"
+            )
+        return RowAnswers(options.append, options.skip_existing, options.bad_tolerance)
+
+    def _recall_row_answers(self, plan: ImportPlan) -> None:
+        """Take over a recorded tolerance, and tell the user which recorded answers apply."""
+        options = self._options
+        if options.refresh:
+            return
+        if options.bad_tolerance is None and plan.bad_tolerance:
+            self._options = replace(options, bad_tolerance=plan.bad_tolerance)
+            self._note_recalled("these unchanged files", [("bad-tolerance", plan.bad_tolerance)])
+        for mapped in plan.tables:
+            if appends_again(mapped.table) and not options.append:
+                self._note_recalled(mapped.table.name, [("append", True)])
+            if mapped.batch_table.skips_existing and not options.skip_existing:
+                self._note_recalled(mapped.table.name, [("skip-existing", True)])
+
+    def _note_recalled(self, subject: str, flags: Sequence[Option]) -> None:
+        self.has_recalled_answers = True
+        self._output.note(f"note: as in the last import of {subject}: {spelled(flags)}")
+
     def run(self, plan: ImportPlan) -> ImportReport:
         """Import the rows, or only check them, and report the result."""
         options = self._options
@@ -111,10 +142,11 @@ class FileImport(ExitStack):
                 name_source(target, plan.options.part)
             for path in plan.files.scripts:
                 check_script(path, plan.options.encoding_of(path))
-            report = check(KeyedRows(plan.fitted_to(target).sources), target)
+            plan = plan.fitted_to(target)
+            report = check(KeyedRows(plan.sources), target)
             show_report(report, self._output)
             if target and not report.exceeds(options.bad_tolerance or 0):
-                questions = report.overlaps.questions(target, skips_existing=options.skip_existing)
+                questions = plan.match_questions(target, report)
                 if questions:
                     raise OpenQuestions(questions)
             return report
@@ -125,7 +157,6 @@ class FileImport(ExitStack):
             plan,
             self._output.rows_bar,
             skipped_max=options.bad_tolerance,
-            skips_existing=options.skip_existing,
             confirm=self._confirm,
             is_upload=self._is_upload,
         ) as report:
@@ -160,8 +191,8 @@ class FileImport(ExitStack):
         named = options.nodes, options.relationships
         ignored = earlier.ignores if earlier else None
 
-        def open_files(tables: MappingOptions) -> Files:
-            return find_files(locations, *named, tables, nested, external, ignored)
+        def open_files(tables: MappingOptions, records: Sequence[RecordedTable] = ()) -> Files:
+            return find_files(locations, *named, tables, nested, external, ignored, records)
 
         if self._target is None:
             files = open_files(options.tables)
@@ -169,10 +200,7 @@ class FileImport(ExitStack):
             files, recalled = open_with_records(self._target, options.tables, open_files)
             self._options = replace(options, tables=with_answers(options.tables, recalled))
             if recalled:
-                self.has_recalled_answers = True
-                self._output.note(
-                    f"note: as in the last import of this source: {spelled(recalled)}"
-                )
+                self._note_recalled("this source", as_options(recalled))
         files.saved_options = earlier.options if earlier else None
         files.saved_tables = earlier.tables if earlier else ()
         return files
@@ -186,7 +214,9 @@ class FileImport(ExitStack):
             if not self.ask(files.questions or proposal.questions or doubts):
                 return files, proposal
             before = options.tables.of_files().convention
-            if files.questions or self._options.tables.of_files().convention != before:
+            has_other_record = self._options.tables.same_as != options.tables.same_as
+            has_other_layout = self._options.tables.of_files().convention != before
+            if files.questions or has_other_layout or has_other_record:
                 files = self._open(locations, None)
 
     def ask(self, questions: Sequence[Question]) -> bool:

@@ -20,6 +20,7 @@ from rayft.transfer.graphml import GraphMLSource
 from rayft.transfer.json_lines import JsonLinesSource, is_graph_file
 from rayft.transfer.kuzu.schema import DERIVED_FILE, DeclaredTable, is_export, read_export
 from rayft.transfer.kuzu.tables import KuzuTable
+from rayft.transfer.mapping import remembered
 from rayft.transfer.mapping.options import (
     NODES,
     RELATIONSHIPS,
@@ -103,6 +104,8 @@ class Files:
     saved_options: MappingOptions | None = None  # those of the mapping that is being saved again
     saved_tables: Collection[str] = ()  # the tables that a mapping file names or has seen
     records: Sequence[RecordedTable] = ()  # what the database remembers about the files' source
+    # The encodings, delimiters and headers from those records with which files were opened.
+    recalled: list[remembered.Answer] = field(default_factory=list)
     unclear: list[UnclearText] = field(default_factory=list)  # opened with an assumed answer
     _opened: list[NamedTable] | None = None  # the tables before ``reshape``
     _exports: dict[Path, dict[Path, DeclaredTable]] = field(default_factory=dict)
@@ -247,14 +250,35 @@ class Files:
                 self._open_group(group, options, kind, names)
                 return
             except UnclearText as error:
-                # Go on with an assumed answer, to find the other questions of the import.
-                if any(earlier.question == error.question for earlier in self.unclear):
-                    raise
-                self.unclear.append(error)
                 del self.tables[table_count:]
                 del self.graphs[graph_count:]
                 del self.scripts[script_count:]
-                options = options.answered(for_one_table(error.question, error.path).choices[0])
+                options = self._answered(error, options)
+
+    def _answered(self, error: UnclearText, options: MappingOptions) -> MappingOptions:
+        """Answer a question about an encoding or a delimiter, so that its file can be opened.
+
+        Without a recorded answer, the question stays open. Its first choice is then assumed, to
+        find the other questions of the import.
+        """
+        ((flag, _),) = error.question.choices[0].flags
+        recorded = remembered.file_answers(self.records, table_name(error.path), flag)
+        is_tried = any(value in options.convention for _, value in recorded)
+        if recorded and not (is_tried or getattr(options, flag)):
+            self.recalled += recorded
+            return remembered.with_answers(options, recorded)
+        if any(earlier.question == error.question for earlier in self.unclear):
+            raise error
+        self.unclear.append(error)
+        return options.answered(for_one_table(error.question, error.path).choices[0])
+
+    def _header_lines(self, options: MappingOptions, *names: str) -> range:
+        """The lines that a flag, or else a record, names as the header of a table."""
+        for name in () if options.header_lines(*names) else names:
+            if recorded := remembered.file_answers(self.records, name, "header"):
+                self.recalled += recorded
+                return remembered.with_answers(options, recorded).header_lines(name)
+        return options.header_lines(*names)
 
     def _open_group(
         self, group: list[Path], options: MappingOptions, kind: str, names: Sequence[str]
@@ -270,6 +294,7 @@ class Files:
             refuse_lake_files(path.parent for path in group)
         if form == "CSV":
             layout = self.layouts.get(group[0].name) or self.layouts.get(table_name(group[0]))
+            layout = layout or remembered.recorded_layout(self.records, table_name(group[0]))
             options = options.of_files(layout)
             table = CsvTable(
                 group,
@@ -278,7 +303,7 @@ class Files:
                 options.dialect,
                 options.ignore_extra_columns,
                 self.spool,
-                options.header_lines(table_name(group[0])),
+                self._header_lines(options, table_name(group[0])),
             )
             own = {*table.header} - partition_of(group[0]).keys()
             for other in (one.table for one in self.tables[-1:] if is_numbered(group[0])):
@@ -337,7 +362,7 @@ class Files:
                 self._omit(name, f"{path}: the virtual table {name!r} cannot be read", options)
             return tables
         if form == "workbook":
-            return workbook_tables(path, options.header_lines)
+            return workbook_tables(path, partial(self._header_lines, options))
         if form == "Cypher":
             TextFile(path, options.encoding_of(path))  # it refuses what it cannot decode
             self.scripts.append(path)
@@ -360,6 +385,7 @@ def find_files(
     nested: bool = False,
     external: ExternalSources | None = None,
     was_ignored: IgnoresColumn | None = None,
+    records: Sequence[RecordedTable] = (),
 ) -> Files:
     """Open all files that a command names.
 
@@ -368,11 +394,12 @@ def find_files(
         nodes: ``Label1:Label2=header.csv,data.csv``, as ``neo4j-admin`` takes them.
         relationships: ``TYPE=header.csv,data.csv``.
         nested: whether the database stores maps and nested lists (``stores_nested``).
+        records: what the database remembers about the source, such as the encodings of its files.
 
     Raises:
         FileProblem: a file cannot be read, or its format is unknown.
     """
-    files = Files(nested=nested, external=external, was_ignored=was_ignored)
+    files = Files(nested=nested, external=external, was_ignored=was_ignored, records=records)
     for kind, given in ((NODES, nodes), (RELATIONSHIPS, relationships)):
         for text in given:
             names, group = _group(text)

@@ -108,15 +108,6 @@ class ImportReport:
             return self.skipped_count > min(self.kept_references, DANGLING_MAX)
         return self.skipped_count > tolerance
 
-    def questions(
-        self, database: JobHandle | None, tolerance: int | None, *, skips_existing: bool = False
-    ) -> list[Question]:
-        """After a dry run, return all questions about its rows."""
-        questions = self.bad_row_questions(tolerance)
-        if database:
-            questions += self.overlaps.questions(database, skips_existing=skips_existing)
-        return questions
-
     def bad_row_questions(self, tolerance: int | None) -> list[Question]:
         """After a dry run, return a question if there are too many bad rows."""
         if not self.exceeds(tolerance):

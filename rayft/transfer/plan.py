@@ -34,13 +34,20 @@ from rayft.transfer.mapping.mapping_file import (
 )
 from rayft.transfer.mapping.options import MappingOptions, header_choice
 from rayft.transfer.mapping.proposal import Proposal, propose
-from rayft.transfer.mapping.remembered import answers_about, record_for
+from rayft.transfer.mapping.remembered import answers_about, attach_record, with_recalled_name
+from rayft.transfer.mapping.row_answers import (
+    RowAnswers,
+    add_row_answers,
+    appends_again,
+    tolerance_of,
+)
 from rayft.transfer.mapping.source_graph_type import source_graph_type
 from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.renamed_columns import refuse_renamed
 from rayft.transfer.script_runner import ScriptRunner, check_script
 from rayft.transfer.server_zones import ServerZones
-from rayft.transfer.source_records import forgotten_source_questions, remember, same_name_questions
+from rayft.transfer.source_records import forgotten_source_questions, remember
+from rayft.transfer.table_identity import longer_name_questions, same_label_questions
 from rayft.transfer.table_import import check_kept_keys, constrain_keys, sources_of
 from rayft.transfer.tables.arrow_tables import ParquetTable
 from rayft.transfer.tables.csv_tables import CsvTable
@@ -63,11 +70,13 @@ def propose_for(
     try:
         files.reshape(options, database)
         for named in files.tables:
-            named.table.record = record_for(named.table, files.records)
+            attach_record(named.table, files.records, options)
+        files.tables = [with_recalled_name(named, options) for named in files.tables]
         proposal = propose(
             files.tables, options, database, has_graph_files=bool(files.graphs), refreshes=refreshes
         )
         proposal.questions += _about(omissions_of(files, proposal, options), files)
+        proposal.questions[:0] = longer_name_questions(files.tables, files.records, options)
     except FileProblem:
         if not files.questions:
             raise
@@ -119,6 +128,8 @@ def saved_proposal(files: Files, saved: MappingFile) -> Proposal:
     """Build a proposal from a mapping file, and list what that lacks among the omissions."""
     if files.questions:
         return Proposal(questions=files.questions, is_saved=True)
+    for named in files.tables:
+        attach_record(named.table, files.records, saved.options)
     tables = saved.mappings([named.table for named in files.tables])
     files.omissions |= saved.unlisted
     for table in (table for table, mapping in tables if mapping.skip_footer):
@@ -146,8 +157,7 @@ class ImportPlan:
         files: Files,
         proposal: Proposal,
         options: MappingOptions,
-        *,
-        append: bool,
+        row_answers: RowAnswers,
     ) -> ImportPlan:
         """Build the plan for a proposal. Raises ``OpenQuestions`` if it has any."""
         omissions = _about(omissions_of(files, proposal, options), files)
@@ -156,9 +166,14 @@ class ImportPlan:
         if options.part and files.scripts:
             raise FileProblem(f"nothing was imported: {option('part')} does not apply to scripts")
         loaded = [table for table, _ in proposal.tables]
-        for table in loaded:
-            table.answers = answers_about(table, options, loaded)
-        mapped = [MappedTable(table, mapping, append=append) for table, mapping in proposal.tables]
+        for named in (named for named in files.tables if named.table in loaded):
+            named.table.answers = answers_about(named, options, loaded)
+        add_row_answers(proposal.tables, row_answers)
+        append = row_answers.append
+        mapped = [
+            MappedTable(table, mapping, append=append or appends_again(table))
+            for table, mapping in proposal.tables
+        ]
         notes = [files.shown(note) for note in (*files.notes, *proposal.notes)]
         return cls(files, mapped, options, append, notes, proposal)
 
@@ -184,6 +199,11 @@ class ImportPlan:
             self.refuse_shed_denials(database)
             check_kept_keys(database, self.tables)
         return replace(self, tables=fitted_to_graph_type(database, self.tables))
+
+    @property
+    def bad_tolerance(self) -> int | None:
+        """The bad rows that the user has allowed for exactly these tables, now or earlier."""
+        return tolerance_of(self.tables[0].table) if self.tables else None
 
     @property
     def sources(self) -> list[ImportInput]:
@@ -288,19 +308,28 @@ class ImportPlan:
         database: JobHandle,
         show_progress: ShowProgress,
         skipped_max: int | None,
-        skips_existing: bool,
     ) -> None:
         """Read all rows, and raise ``OpenQuestions`` about bad rows and about repeated rows."""
         if not self.sources:
             return
         with show_progress(self.row_count) as progress:
             report = check(rows, database, progress)
-        questions = report.questions(database, skipped_max, skips_existing=skips_existing)
-        if report.existing:  # the answer to this question changes the others
-            questions += same_name_questions(database, self.tables)
-            questions = forgotten_source_questions(database, self.tables) or questions
+        questions = report.bad_row_questions(skipped_max) + self.match_questions(database, report)
         if questions:
             raise OpenQuestions(questions)
+
+    def match_questions(self, database: JobHandle, report: ImportReport) -> list[Question]:
+        """After a dry run, return the questions about the rows that find entities of the graph.
+
+        The source comes first, then the table, and then its rows: each answer changes the later
+        questions.
+        """
+        updating = report.overlaps.updating_tables
+        return (
+            (forgotten_source_questions(database, self.tables) if report.existing else [])
+            or same_label_questions(database, self.tables, lambda t: t.batch_table in updating)
+            or report.overlaps.questions(database)
+        )
 
 
 @contextmanager
@@ -310,7 +339,6 @@ def carried_out(
     show_progress: ShowProgress,
     *,
     skipped_max: int | None = None,
-    skips_existing: bool = False,
     confirm: Callable[[ImportPlan], None] = lambda plan: None,
     is_upload: bool = False,
 ) -> Iterator[ImportReport]:
@@ -318,18 +346,12 @@ def carried_out(
 
     The progress records are deleted only when the ``with`` block ends, after the user has seen the
     report. ``confirm`` is called before the first write, and may raise. ``skipped_max`` is the
-    tolerance for bad rows, if the user has given one. ``skips_existing`` says that each row without
-    a key that equals an entity of the graph was imported before.
+    tolerance for bad rows, if the user has given one.
 
     Raises:
         FileProblem: no rows were imported.
         ImportStopped: what was imported stays, and the message says how to go on.
     """
-    if plan.append and skips_existing:
-        raise FileProblem(
-            f"nothing was imported: choose either {option('append', True)} or "
-            f"{option('skip-existing', True)}"
-        )
     name_source(cluster, plan.options.part)
     # Computed before the plan is adapted, so that the import can resume after the graph type has
     # changed.
@@ -343,7 +365,7 @@ def carried_out(
     if is_resumed:
         rows = KeyedRows(plan.sources)
     else:
-        rows = _checked_rows(cluster, plan, show_progress, skipped_max, skips_existing)
+        rows = _checked_rows(cluster, plan, show_progress, skipped_max)
     confirm(plan)
 
     description = identity.files or plan.files.shown(", ".join(map(str, plan.files.scripts)))
@@ -419,7 +441,6 @@ def _checked_rows(
     plan: ImportPlan,
     show_progress: ShowProgress,
     skipped_max: int | None,
-    skips_existing: bool,
 ) -> KeyedRows:
     """Check a new import against the graph without writing, and return its rows.
 
@@ -430,7 +451,7 @@ def _checked_rows(
     # A file may well add columns to the nodes of another. A SQL table has all of its own.
     plan.refuse_renamed(cluster, [one for one in plan.tables if one.table.source_table])
     rows = KeyedRows(plan.sources, plan.files.spool)
-    plan.rehearse(rows, cluster, show_progress, skipped_max, skips_existing)
+    plan.rehearse(rows, cluster, show_progress, skipped_max)
     return rows
 
 

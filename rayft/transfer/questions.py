@@ -13,11 +13,24 @@ from typing import Final
 from rayft.option_spelling import Option, OptionValue, arguments_of, either, spelled
 from rayft.transfer.entities import FileProblem
 
-# The options that change which tables and columns a file has.
-_RESHAPING_FLAGS: Final = frozenset({"encoding", "delimiter", "unnest", "split", "table"})
+# The options that change which tables and columns a file has, or which recorded flags apply.
+_RESHAPING_FLAGS: Final = frozenset(
+    {"encoding", "delimiter", "unnest", "split", "table", "same-as"}
+)
 # The options of choices that a load may need several times, with different values.
 _REPEATABLE_FLAGS: Final = frozenset(
-    {"column", "convention", "from", "id", "kind", "leave-out", "reference", "to", "unnest"}
+    {
+        "column",
+        "convention",
+        "from",
+        "id",
+        "kind",
+        "leave-out",
+        "reference",
+        "same-as",
+        "to",
+        "unnest",
+    }
 )
 
 

@@ -125,6 +125,7 @@ def record_of(mapped: MappedTable, source: str) -> RecordedTable:
         is_matched_by_key=table.is_matched_by_key,
         has_guessed_name=table.has_guessed_name,
         sql_table=table.source_table,
+        versions=table.versions,
     )
 
 
@@ -142,7 +143,9 @@ def remember(database: JobHandle, tables: Sequence[MappedTable], *, takes: bool 
     changes: list[_Change] = [(*name, None) for name in stored if name not in wanted]
     for name, table in wanted.items():
         if stored.get(name) != table:
-            answers = tuple(f"--{flag} {value}" for flag, value in table.answers)
+            answers = tuple(
+                f"--{flag} {value}" if value else f"--{flag}" for flag, value in table.answers
+            )
             mapping = msgspec.json.encode(table).decode()
             changes.append((*name, TableRecord(table.patterns, answers, mapping)))
     if changes:
@@ -173,7 +176,7 @@ def _after_load(
         places = [
             place
             for place, old in enumerate(records)
-            if old == table or (old in earlier and table.replaces(old, takes=takes))
+            if old == table or (table.replaces(old, takes=takes) and old in earlier)
         ]
         # The constraint of a SQL table has such a name even if this very load has created it.
         is_adopted = not table.sql_table and any(records[place].is_adopted for place in places)
@@ -219,28 +222,3 @@ def forgotten_source_questions(
     offered = sorted(sources)[-_OFFERED_SOURCES_MAX:]
     choices = tuple(Choice(f"from {source}", (("part", source),)) for source in offered)
     return [Question(text, choices)]
-
-
-def same_name_questions(database: JobHandle, tables: Sequence[MappedTable]) -> list[Question]:
-    """Ask about each table that has the name and the key of a recorded one, but other columns.
-
-    Only the names of their files gave the two the same label, so equal ids may be a coincidence.
-    The caller asks only if rows of the load find entities of the graph.
-    """
-    records = [old for old in _stored_tables(database).values() if old.source == database.source]
-    questions = []
-    for mapped in tables:
-        new = record_of(mapped, database.source)
-        is_guess = new.has_guessed_name and all(flag != "id" for flag, _ in new.answers)
-        if mapped.table.record or not (is_guess and new.node_key and new.is_matched_by_key):
-            continue
-        namesakes = [old for old in records if old.name == new.name and old.has_same_entities(new)]
-        if namesakes and not new.sql_table:
-            text = (
-                f"{mapped.table.origin} has the name of a table that was loaded before, but mostly "
-                f"other columns. Are its rows the same nodes :{new.labels[0]}? If not, rename the "
-                "file, so that they get a label of their own."
-            )
-            key = ",".join(f"{new.name}.{column}" for column in new.key)
-            questions.append(Question(text, (Choice("yes, update those nodes", (("id", key),)),)))
-    return questions

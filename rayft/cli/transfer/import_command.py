@@ -107,6 +107,11 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
     "Make one table of the JSON objects with each value of this column, such as type.",
 )
 @_repeated_option("--kind", "TABLE=KIND", "What a table's rows are: nodes, relationships or skip.")
+@_repeated_option(
+    "--same-as",
+    "TABLE=EARLIER",
+    "The earlier table of which a table is a new version, or none for a table of its own.",
+)
 @_repeated_option("--table", "NAME", "A sheet or table to take from a file or database.")
 @_repeated_option(
     "--leave-out",

@@ -54,6 +54,7 @@ from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.mapping.options import MappingOptions
 from rayft.transfer.mapping.proposal import Proposal
 from rayft.transfer.mapping.rounding import exact_columns
+from rayft.transfer.mapping.row_answers import RowAnswers
 from rayft.transfer.plan import ImportPlan, omissions_of, propose_for, saved_proposal
 from rayft.transfer.questions import Choice
 from rayft.transfer.sources.address import SourceAddress
@@ -180,7 +181,7 @@ class Planner:
         pairs = [pair for pair in pairs if pair[0].relation not in snapshot.unfit]
         proposal.tables = [*self._adapted_to_previous_plan(pairs)]
         options = self._options.of_files(self._saved.options) if self._saved else self._options
-        plan = ImportPlan.of(files, proposal, self._allowing_omissions(options), append=False)
+        plan = ImportPlan.of(files, proposal, self._allowing_omissions(options), RowAnswers())
         plan = plan.declared_part(self._graph)
         self._notes += self._saved.notes if self._saved else ()
         # Note what the import leaves out, which is reported with the dead letters.

@@ -48,7 +48,8 @@ from rayft.transfer.refresh.difference import (
     RefreshOptions,
     RefreshRows,
 )
-from rayft.transfer.refresh.run import before_writing, too_many_removed
+from rayft.transfer.refresh.objections import too_many_removed
+from rayft.transfer.refresh.run import before_writing
 from rayft.transfer.refresh.stored import joined_ids
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.refresh.writer import DifferenceWriter

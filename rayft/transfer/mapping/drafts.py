@@ -18,7 +18,8 @@ from rayft.transfer.tables.json_tables import JsonTable
 
 _KEY_TYPES: Final = ("string", "long", "uuid", NATIVE)
 _OWN_IDS: Final = (("id",), ("pk",))
-_COUNTERS: Final = (("no",), ("nr",), ("num",), ("number",), ("nummer",), ("#",))
+# Names that may as well count the rows of one file, or refer to something else.
+_WEAK_IDS: Final = (("no",), ("nr",), ("num",), ("number",), ("nummer",), ("#",), ("ref",), ("fk",))
 KEY_NAMES: Final = (("sku",), ("isbn",), ("iata",), ("username",), ("login",), ("slug",))
 
 
@@ -58,6 +59,13 @@ class MappingDraft:
     type: str = ""
     kept: set[str] = field(default_factory=set)  # the foreign key columns that are also stored
     precedent: Precedent | None = None
+    # Whether the label or type has all words of the table's name, as ``:Class2`` does.
+    uses_whole_name: bool = False
+
+    @property
+    def _naming_words(self) -> names.Words:
+        """The words from which the table's label or type is made."""
+        return names.words(self.profile.table.name) if self.uses_whole_name else self.subject
 
     @property
     def was_relationships(self) -> bool:
@@ -69,7 +77,7 @@ class MappingDraft:
         may_lack_labels = self.profile.with_role("ID") and not self.profile.is_gremlin
         if self.named.names or self.profile.with_role("LABEL") or may_lack_labels:
             return self.named.names
-        return (self.label or self.label_for(self.subject),)
+        return (self.label or self.label_for(self._naming_words),)
 
     @property
     def first_label(self) -> str:
@@ -155,10 +163,15 @@ class MappingDraft:
 
     def is_own_id(self, name: str) -> bool:
         """Whether a column's name says that it identifies this table's rows, and nothing else."""
-        if names.stem(name):
-            # 1 and 3 are ``NameMatch.PARTIAL`` and ``NameMatch.EXACT``.
-            return names.is_id_like(name) and names.likeness(name, self.subject) in (1, 3)
-        return names.is_id_like(name) and names.words(name) not in _COUNTERS
+        if not names.is_id_like(name):
+            return False
+        if not names.stem(name):
+            return names.words(name) not in _WEAK_IDS
+        match = names.likeness(name, self.subject)
+        if match == NameMatch.PARTIAL:
+            # ``cust_id`` names the rows of customers, but not those of customer_payments.
+            return not names.likeness(name, self.subject[:-1])
+        return match == NameMatch.EXACT
 
     def natural_key(self, others: list[MappingDraft]) -> str:
         """Return the first column if it can serve as the key of a keyless table, or else "".
@@ -266,7 +279,8 @@ class MappingDraft:
         start, end = self.ends
         if not (kind or type_column):
             of_list = names.list_type(end.columns[0], names.words(end.label)) if end.many else ""
-            kind = self.type or of_list or names.type_of_table(profile.table.name, self.subject)
+            of_name = names.type_of_table(profile.table.name, self._naming_words)
+            kind = self.type or of_list or of_name
         return replace(common, type=kind, type_column=type_column, start=start, end=end)
 
 

@@ -14,6 +14,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 from rayft.transfer.entities import Origin, Skipped
 from rayft.transfer.entity_batches import (
     Batch,
+    BatchTable,
     Keys,
     Matching,
     NodeIdentity,
@@ -81,6 +82,13 @@ class MappedTable:
         has_key = mapping.key and table.is_matched_by_key
         are_new = (append and not has_key) or self.is_export
         self._matching = Matching.NEVER if are_new else Matching.UPDATE
+        self.batch_table = BatchTable(
+            table.name,
+            guessed_key=mapping.key if table.has_guessed_key else (),
+            is_recognized=table.is_recognized,
+            loaded_row_count=table.loaded_version.row_count if table.loaded_version else 0,
+            skips_existing=("skip-existing", "") in table.answers,
+        )
 
     def with_mapping(
         self,
@@ -134,7 +142,7 @@ class MappedTable:
         """Say by which properties the rows of a batch find their nodes."""
         table = self.table
         key = self.mapping.key_properties
-        numbers = self._row_numbers()
+        numbers = self.row_numbers()
         if key and table.is_matched_by_key and not (table.has_guessed_key and {*key} <= numbers):
             return self._matched(batch, key)
         paired_by: tuple[str, ...] | None = None
@@ -142,18 +150,18 @@ class MappedTable:
             paired_by = ()
         elif key and not {*key} <= numbers:
             paired_by = key
-        elif ignored := numbers | self._new_properties(batch):
+        elif ignored := numbers | self.new_properties(batch.properties):
             paired_by = tuple(name for name in batch.properties if name not in ignored) or None
         return replace(self._matched(batch, None), paired_by=paired_by)
 
-    def _new_properties(self, batch: Batch) -> set[str]:
+    def new_properties(self, properties: Collection[str]) -> set[str]:
         """The properties that the table has gained since its last load, if it has lost none."""
-        record = self.table.record
-        if record is None or not {*record.properties} <= {*batch.properties}:
+        record = self.table.record if self.table.is_recognized else None
+        if record is None or not {*record.properties} <= {*properties}:
             return set()
-        return {*batch.properties} - {*record.properties}
+        return {*properties} - {*record.properties}
 
-    def _row_numbers(self) -> set[str]:
+    def row_numbers(self) -> set[str]:
         """The properties that only count the rows. They change whenever a row above is removed."""
         header = self.table.header
         columns = [*self.table.row_numbers]
@@ -213,11 +221,10 @@ class MappedTable:
         return self._matched(batch, match_by)
 
     def _matched(self, batch: Batch, match_by: tuple[str, ...] | None) -> Batch:
-        guessed = (self.table.name, *self.mapping.key) if self.table.has_guessed_key else ()
-        gained = tuple(sorted(self._new_properties(batch))) if match_by is None else ()
+        gained = tuple(sorted(self.new_properties(batch.properties))) if match_by is None else ()
         batch = replace(batch, matching=self._matching, match_by=match_by, new_properties=gained)
-        numbers = tuple(sorted(self._row_numbers()))
-        return replace(batch, retyped=self._retyped, guessed=guessed, row_numbers=numbers)
+        numbers = tuple(sorted(self.row_numbers()))
+        return replace(batch, retyped=self._retyped, table=self.batch_table, row_numbers=numbers)
 
     def _foreign_keys(self, rows: _RowConverter, reference: Reference) -> Batch:
         own = self._own_keys(rows)

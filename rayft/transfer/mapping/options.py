@@ -20,6 +20,7 @@ from rayft.transfer.typed_text import TextConventions
 
 NODES: Final = "nodes"
 RELATIONSHIPS: Final = "relationships"
+NO_TABLE: Final = "none"  # as the value of ``--same-as``, it says that a table is a new one
 _HEADER: Final = re.compile(r"header:([1-9]\d?)(?:-([1-9]\d?))?")  # its first and its last line
 _DELIMITER: Final = "delimiter:"  # as a convention, it precedes the delimiter of one table
 _OF_FILES: Final = ("encoding", "delimiter", "header")  # the conventions for opening a file
@@ -67,6 +68,7 @@ class MappingOptions:
     leave_out: tuple[str, ...] = ()  # the name of an omission, or * for all
     convention: tuple[str, ...] = ()  # TABLE=VALUE, such as its header, encoding or order of dates
     part: str = ""  # the name of the rows' source, such as a system or a day
+    same_as: tuple[str, ...] = ()  # TABLE=EARLIER_TABLE or TABLE=none
 
     @property
     def reading(self) -> TextConventions:
@@ -128,8 +130,9 @@ class MappingOptions:
 
     def checked(self) -> MappingOptions:
         """Validate the options, and resolve delimiters such as TAB. Raises ``ValueError``."""
-        for name, form in (("column", "NAME=HEADER"), ("reference", "COLUMN=LABEL")):
-            for text in getattr(self, name):
+        forms = {"column": "NAME=HEADER", "reference": "COLUMN=LABEL", "same-as": "TABLE=TABLE"}
+        for name, form in forms.items():
+            for text in getattr(self, keyword_of(name)):
                 if "=" not in text:
                     raise ValueError(f"{option(name)} takes {form}, not {text!r}")
         choices = {"dialect": DIALECTS, "decimal": ",.", "dates": ("dmy", "mdy")}
@@ -158,8 +161,11 @@ class MappingOptions:
 
     def kind_of(self, table: Table) -> str:
         """The kind that ``--kind`` gives a table; empty if the flag does not name it."""
-        pairs = (text.rpartition("=") for text in reversed(self.kind))
-        return next((kind for name, _, kind in pairs if name.lower() == table.name.lower()), "")
+        return _value_for(table, self.kind)
+
+    def earlier_name_of(self, table: Table) -> str:
+        """The earlier table that ``--same-as`` names for a table, ``NO_TABLE``, or else ""."""
+        return _value_for(table, self.same_as)
 
     def key_of(self, table: Table) -> tuple[str, ...] | None:
         """The columns that ``--id`` names as a table's key; None if the flag does not name it."""
@@ -188,6 +194,12 @@ class MappingOptions:
                 new: Any = (*old, value) if isinstance(old, tuple) else value
                 options = replace(options, **{name: new})
         return options
+
+
+def _value_for(table: Table, texts: Sequence[str]) -> str:
+    """The last value that some texts of the form ``TABLE=VALUE`` give a table, or ""."""
+    pairs = (text.rpartition("=") for text in reversed(texts))
+    return next((value for name, _, value in pairs if name.lower() == table.name.lower()), "")
 
 
 def option_of(convention: str) -> str:

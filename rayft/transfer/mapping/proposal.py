@@ -41,6 +41,7 @@ from rayft.transfer.mapping.graph_types import GraphTypes
 from rayft.transfer.mapping.model import Reference, TableMapping
 from rayft.transfer.mapping.names import NameMatch
 from rayft.transfer.mapping.options import (
+    NO_TABLE,
     NODES,
     RELATIONSHIPS,
     MappingOptions,
@@ -126,6 +127,11 @@ def _check_flags(tables: Sequence[Table], options: MappingOptions) -> None:
             there = "; ".join(f"{t.origin} has {', '.join(t.header)}" for t in tables[:10])
             raise FileProblem(f"{option(flag)}: there is no column {name!r}. {there}")
     known = [table.name for table in tables]
+    for name, _, _ in (text.rpartition("=") for text in options.same_as):
+        if name.lower() not in map(str.lower, known):
+            raise FileProblem(
+                f"{option('same-as')}: there is no table {name!r}; tables are {', '.join(known)}"
+            )
     for name, _, kind in (text.rpartition("=") for text in options.kind):
         if name.lower() not in map(str.lower, known) or kind not in (NODES, RELATIONSHIPS, "skip"):
             raise FileProblem(
@@ -202,7 +208,9 @@ class _Proposer:
             except OpenQuestions as error:
                 self._header_questions += error.questions
             else:
-                self._drafts.append(MappingDraft(named, profile, subject, labels))
+                draft = MappingDraft(named, profile, subject, labels)
+                draft.uses_whole_name = options.earlier_name_of(named.table) == NO_TABLE
+                self._drafts.append(draft)
         for draft, name in [*padded_numbers(self._drafts, self._graph, self._types)]:
             self._read_as_numbers(draft, name)
         for draft in self._drafts:
@@ -460,7 +468,7 @@ class _Proposer:
         """Decide whether a table's key is certain, or only a guess that may overwrite nothing.
 
         A table's own id, a key that the user has named, and a user's constraint are certain. So are
-        a name by which other tables refer to the rows, and the bare ends of relationships.
+        the ends of relationships that have no other columns, since those have nothing to overwrite.
         """
         profile = draft.profile
         table = profile.table
@@ -482,21 +490,19 @@ class _Proposer:
             is_certain = True
         elif draft.kind == RELATIONSHIPS and not own:
             is_certain = {*draft.plain_columns} <= ends
-        elif len(draft.key) > 1:  # a counter within a parent, or the same id on several sheets
-            is_certain = True
         else:
-            (name,) = draft.key
-            is_name = not (names.is_id_like(name) or name in profile.row_numbers)
-            # Nested rows refer to whatever key was guessed for their parents, which proves nothing.
-            is_used_as_key = is_name and is_referred_to and not draft.key_is_nested
-            is_certain = draft.is_own_id(name) or is_used_as_key
+            # An own id stays certain if it is only unique within a sheet or a parent.
+            is_certain = any(map(draft.is_own_id, own))
         table.has_guessed_key = not is_certain
-        table.has_guessed_name = not (draft.named.kind or profile.is_neo4j)
+        table.has_guessed_name = table.has_recalled_name or not (
+            draft.named.kind or profile.is_neo4j
+        )
         table.row_numbers = profile.row_numbers
-        # A key that links rows, or that a constraint keeps unique, must find them again.
+        # A key that links rows, numbers them within a parent, or has a constraint, must find them
+        # again. If it is a guess, the user is asked before it changes anything.
         was_matched = bool(table.record and table.record.is_matched_by_key and table.record.key)
         is_needed = is_referred_to or is_constrained or was_matched or draft.kind == RELATIONSHIPS
-        table.is_matched_by_key = is_certain or is_needed
+        table.is_matched_by_key = is_certain or is_needed or len(draft.key) > 1
 
     @cached_property
     def _keys_guessed_by_old_loads(self) -> set[Key | None]:

@@ -1,14 +1,37 @@
-"""What a database remembers about one table of a source, and how two such records compare."""
+"""What a database remembers about one table of a source, and how two such records compare.
 
+A file's name and columns relate it to a record in one of two ways:
+
+* The record *describes* the file if their names differ only in numbers or spelling. That is a
+  guess. It may shape the mapping of ``class2.csv`` after ``class1.csv``, but changes no data.
+* The record is an *earlier version* of the file if their names differ only in a date or in a
+  browser's " (1)", or if the user has said so with ``--same-as``. Then the file updates that data.
+"""
+
+import re
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.model import Reference
+from rayft.transfer.mapping.options import NO_TABLE
 
 Key = tuple[str, tuple[str, ...]]  # a label, and the properties that identify its nodes
+
+_DAY: Final = r"(?:19|20)\d\d[-_. ]?[01]\d[-_. ]?[0-3]\d|[0-3]\d[-_.][0-3]\d[-_.](?:19|20)\d\d"
+_TIME: Final = r"[-_ T]?[0-2]\d(?:[-_.:]?[0-5]\d){1,2}Z?"
+# What a name gains when a table is exported on another day, or is downloaded a second time.
+_VERSION_MARK: Final = re.compile(rf"(?<!\d)(?:{_DAY})(?:{_TIME})?(?!\d)| \(\d{{1,3}}\)$")
+
+
+class FileVersion(msgspec.Struct, frozen=True, array_like=True):
+    """The content that a table's files had at one load (``file_versions.py``)."""
+
+    size: int  # in bytes
+    digest: str
+    row_count: int
 
 
 class RecordedLink(NamedTuple):
@@ -39,6 +62,21 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
     # Whether it was first loaded without a record, so that the graph may have relationships at its
     # nodes whose tables are not recorded.
     is_adopted: bool = False
+    versions: tuple[FileVersion, ...] = ()  # the newest last; only where no key tells rows apart
+
+    def answers_to(self, flag: str) -> list[str]:
+        """The recorded values of one flag."""
+        return [value for name, value in self.answers if name == flag]
+
+    @property
+    def is_apart(self) -> bool:
+        """Whether the user has said that this is another table than those with similar names."""
+        return NO_TABLE in self.answers_to("same-as")
+
+    @property
+    def former_names(self) -> list[str]:
+        """The earlier tables of which the user has said that they are this one."""
+        return [name for name in self.answers_to("same-as") if name != NO_TABLE]
 
     @property
     def node_key(self) -> Key | None:
@@ -86,11 +124,23 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
         return self.has_same_entities(other) and (ours <= theirs or theirs <= ours)
 
     def describes(self, name: str, header: Sequence[str]) -> bool:
-        """Whether this is the record of a file's table. Numbers in the name may have changed."""
-        if not self.name or (name != self.name and _subject(name) != _subject(self.name)):
+        """Whether a file's table has a similar name, and at least half of the same columns."""
+        own_subjects = map(subject_of, (self.name, *self.former_names))
+        if not self.name or subject_of(name) not in own_subjects:
             return False
         shared_count = len(set(header).intersection(self.header))
         return 2 * shared_count >= min(len(header), len(self.header))
+
+    def is_earlier_version_of(self, name: str, header: Sequence[str]) -> bool:
+        """Whether a file's table is known to be this one.
+
+        Once the user has said that two names mean the same table, all similar names do.
+        """
+        is_same_name = _without_version(name) == _without_version(self.name)
+        return bool(is_same_name or self.former_names) and self.describes(name, header)
+
+    def has_same_label_or_type(self, other: RecordedTable) -> bool:
+        return (self.labels[:1], self.type) == (other.labels[:1], other.type)
 
     def replaces(self, old: RecordedTable, *, takes: bool = False) -> bool:
         """Whether ``old`` is an earlier record of this table. See ``remember`` for ``takes``."""
@@ -98,18 +148,30 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
             return self.has_same_entities(old)
         if old.source != self.source:
             return False
-        if takes and self.has_same_entities(old) and not self.resembles(old):
+        if takes and self.has_same_entities(old):
             return True
         if self.sql_table or old.sql_table:
             return self.sql_table == old.sql_table
         if not (self.name or old.name):
             return self.resembles(old)
-        has_same_name = (self.labels[:1], self.type) == (old.labels[:1], old.type)
-        return has_same_name and old.describes(self.name, self.header)
+        if not self.has_same_label_or_type(old):
+            return False
+        if not self.has_guessed_name:  # the user has said which entities both tables give
+            return old.describes(self.name, self.header)
+        return (
+            old.name in self.former_names
+            or old.is_earlier_version_of(self.name, self.header)
+            or self.is_earlier_version_of(old.name, old.header)
+        )
 
 
-def _subject(name: str) -> names.Words:
-    return names.subjects([name])[0]
+def subject_of(name: str) -> names.Words:
+    """The words of a table's name, in the singular and without numbers."""
+    return names.subjects([_VERSION_MARK.sub("", name) or name])[0]
+
+
+def _without_version(name: str) -> names.Words:
+    return names.spelled(_VERSION_MARK.sub("", name))
 
 
 def _node_pattern(key: Key) -> str:

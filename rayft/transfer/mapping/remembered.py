@@ -12,14 +12,24 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from rayft.option_spelling import Option, keyword_of
 from rayft.transfer.databases.exported_denials import OMISSION as DENIALS
-from rayft.transfer.mapping.options import MappingOptions, column_in, flagged_columns, option_of
-from rayft.transfer.mapping.recorded_table import RecordedTable
+from rayft.transfer.mapping.options import (
+    NO_TABLE,
+    NODES,
+    RELATIONSHIPS,
+    MappingOptions,
+    NamedTable,
+    column_in,
+    flagged_columns,
+    option_of,
+)
+from rayft.transfer.mapping.recorded_table import RecordedTable, subject_of
 from rayft.transfer.questions import Choice
 from rayft.transfer.tables.json_tables import JsonTable
 from rayft.transfer.tables.table import Table
 
-Answer = tuple[str, str]  # a flag, and its value
+Answer = tuple[str, str]  # a flag, and its value, which is "" for a switch
 
 # The flags whose values begin with a column, and the fields of ``MappingOptions`` that hold them.
 _COLUMN_FLAGS: Final = {
@@ -34,19 +44,30 @@ _COLUMN_FLAGS: Final = {
 _CONVENTIONS: Final = ("encoding", "decimal", "dates", "century")
 # The answers that apply only when a file cannot be read without them (``file_answers``).
 _ABOUT_TEXT: Final = (("convention", "encoding"), ("convention", "delimiter"))
+# The flags that hold for a whole load. They apply again if all its recorded tables have them.
+_LOAD_FLAGS: Final = ("null", "array-delimiter", "create-nodes", "id-type", "trim-strings")
+# The flags that say how the lines of a CSV file are split. They apply again to that file.
+_LAYOUT_FLAGS: Final = ("dialect", "ignore-extra-columns")
+_ALL_COLUMNS_KEPT: Final = ("keep-column", "*")
 _NO_KEY: Final = "none"
 # The names of omissions for which each load must ask again.
 _NEVER_REMEMBERED: Final = ("*", DENIALS)
 
 
 def answers_about(
-    table: Table, options: MappingOptions, loaded: Sequence[Table]
+    named: NamedTable, options: MappingOptions, loaded: Sequence[Table]
 ) -> tuple[Answer, ...]:
     """Return the flags that concern one of the ``loaded`` tables, as they are to be recorded."""
-    answers = [*_own_answers(table, options)]
-    if table.record:  # today's file may be plain ASCII, and tomorrow's not
-        unanswered = set(_ABOUT_TEXT).difference(map(_subject_of, answers))
+    table = named.table
+    answers = [*_own_answers(table, options), *_load_answers(options)]
+    if named.kind and table.paths:
+        answers.append((named.kind, ":".join(named.names)))
+    if table.record:
+        # These stay even if they did not apply today, when a file may have been plain ASCII.
+        lasting = {*_ABOUT_TEXT, *((flag, "") for flag in (*_LOAD_FLAGS, *_LAYOUT_FLAGS))}
+        unanswered = lasting.difference(map(_subject_of, answers))
         answers += [answer for answer in table.record.answers if _subject_of(answer) in unanswered]
+    answers += [("same-as", name) for name in _former_names(table, options)]
     if isinstance(table, JsonTable):
         answers += [("unnest", value) for value in options.unnest]
         answers += [("split", value) for value in options.split]
@@ -57,6 +78,31 @@ def answers_about(
         if name not in _NEVER_REMEMBERED and not is_of_other:
             answers.append(("leave-out", name))
     return tuple(sorted(set(answers)))
+
+
+def _former_names(table: Table, options: MappingOptions) -> list[str]:
+    """What ``--same-as`` has said about a table so far. Of similar names, only one is kept."""
+    earlier_name = options.earlier_name_of(table)
+    if earlier_name == NO_TABLE:
+        return [NO_TABLE]
+    if not (table.record and table.is_recognized):
+        return []
+    former = [*table.record.former_names]
+    if earlier_name or subject_of(table.record.name) != subject_of(table.name):
+        former.append(table.record.name)
+    return [*{subject_of(name): name for name in former}.values()]
+
+
+def _load_answers(options: MappingOptions) -> Iterator[Answer]:
+    """Yield the given flags that name no table, and so concern all tables of a load."""
+    for flag in (*_LOAD_FLAGS, *_LAYOUT_FLAGS):
+        value = getattr(options, keyword_of(flag))
+        if isinstance(value, tuple):
+            yield from ((flag, one) for one in value)
+        elif value != getattr(MappingOptions(), keyword_of(flag)):
+            yield flag, "" if value is True else value
+    if "*" in options.keep_column:
+        yield _ALL_COLUMNS_KEPT
 
 
 def _is_about(omission: str, table: Table) -> bool:
@@ -84,16 +130,27 @@ def _own_answers(table: Table, options: MappingOptions) -> Iterator[Answer]:
         yield "convention", f"header:{lines[0]}-{lines[-1]}"
 
 
+def _records_named(records: Iterable[RecordedTable], name: str) -> list[RecordedTable]:
+    """The records that may be those of a file whose columns are not known yet, the best last."""
+    similar = (record for record in records if record.describes(name, record.header))
+    return sorted(similar, key=lambda record: record.name == name)
+
+
 def file_answers(records: Iterable[RecordedTable], name: str, option: str) -> list[Answer]:
     """Return the recorded "encoding", "delimiter" or "header" of the table ``name``, if any."""
     found = [
-        (flag, f"{name}={value}")
-        for record in sorted(records, key=lambda record: record.name == name)
-        if record.describes(name, record.header)
-        for flag, value in record.answers
-        if flag == "convention" and option_of(value) == option
+        ("convention", f"{name}={value}")
+        for record in _records_named(records, name)
+        for value in record.answers_to("convention")
+        if option_of(value) == option
     ]
     return found[-1:]
+
+
+def recorded_layout(records: Iterable[RecordedTable], name: str) -> MappingOptions:
+    """Return options with the recorded dialect of the CSV table ``name``."""
+    answers = (answer for record in _records_named(records, name)[-1:] for answer in record.answers)
+    return with_answers(MappingOptions(), (one for one in answers if one[0] in _LAYOUT_FLAGS))
 
 
 def reshaping_answers(tables: Sequence[Table], records: Iterable[RecordedTable]) -> list[Answer]:
@@ -109,12 +166,57 @@ def reshaping_answers(tables: Sequence[Table], records: Iterable[RecordedTable])
     return [*dict.fromkeys(found)]
 
 
-def record_for(table: Table, records: Sequence[RecordedTable]) -> RecordedTable | None:
-    """Find the record of a table. One with exactly its name comes first."""
-    fitting = [record for record in records if record.describes(table.name, table.header)]
-    exact = [record for record in fitting if record.name == table.name]
-    same_columns = [record for record in fitting if {*record.header} == {*table.header}]
-    return next(iter(exact or same_columns or fitting), None)
+def attach_record(table: Table, records: Sequence[RecordedTable], options: MappingOptions) -> None:
+    """Set ``record`` and ``is_recognized`` of a table."""
+
+    def is_earlier_version(record: RecordedTable) -> bool:
+        return record.is_earlier_version_of(table.name, table.header)
+
+    def rank(record: RecordedTable) -> tuple[bool, ...]:
+        return (
+            is_earlier_version(record),
+            record.name == table.name,
+            record.is_apart,  # so that class3 becomes a table of its own, if class2 has
+            {*record.header} == {*table.header},
+            record.has_guessed_name,
+        )
+
+    earlier_name = options.earlier_name_of(table)
+    named_by_user = []
+    if earlier_name == NO_TABLE:
+        records = [record for record in records if record.is_apart and is_earlier_version(record)]
+    else:
+        named_by_user = [one for one in records if one.name.lower() == earlier_name.lower()]
+    similar = [record for record in records if record.describes(table.name, table.header)]
+    table.record = max(named_by_user or similar, key=rank, default=None)
+    table.is_recognized = bool(named_by_user) or any(map(is_earlier_version, similar))
+
+
+def with_recalled_name(named: NamedTable, options: MappingOptions) -> NamedTable:
+    """Repeat a table's recorded ``--nodes`` or ``--relationships``, unless flags overrule it."""
+    table = named.table
+    if named.kind or table.record is None:
+        return named
+    has_ends = bool(flagged_columns(table, options.start))
+    stated_kind = options.kind_of(table) or (RELATIONSHIPS if has_ends else "")
+    for kind in (NODES, RELATIONSHIPS):
+        for text in table.record.answers_to(kind) if stated_kind in ("", kind) else ():
+            table.has_recalled_name = True
+            names = text.split(":") if kind == NODES else [text]
+            return NamedTable(table, kind, tuple(filter(None, names)))
+    return named
+
+
+def recalled_load_answers(tables: Sequence[Table], options: MappingOptions) -> list[Answer]:
+    """Return the flags for a whole load that all recorded tables have, and ``options`` lack."""
+    records = [table.record for table in tables if table.record]
+    given = {flag for flag, _ in _load_answers(options)}
+    return [
+        answer
+        for answer in (records[0].answers if records else ())
+        if (answer[0] in _LOAD_FLAGS or answer == _ALL_COLUMNS_KEPT) and answer[0] not in given
+        if all(answer in record.answers for record in records)
+    ]
 
 
 def recalled_answers(
@@ -132,6 +234,9 @@ def recalled_answers(
             skipped = (one for one in tables if f"{one.name}=skip".lower() == value.lower())
             if any(not options.kind_of(one) for one in skipped):
                 yield flag, value
+        elif flag == "same-as":
+            if value == NO_TABLE and not options.earlier_name_of(table):
+                yield flag, f"{table.name}={NO_TABLE}"
         elif _subject_of((flag, value)) in given:
             continue
         elif flag in ("kind", "convention"):
@@ -154,6 +259,15 @@ def _subject_of(answer: Answer) -> tuple[str, str]:
     return flag, value.partition("=")[0] if flag in ("column", "keep-column") else ""
 
 
+def as_options(answers: Iterable[Answer]) -> tuple[Option, ...]:
+    """Convert recalled flags to options, in which a switch has the value True."""
+    defaults = MappingOptions()
+    return tuple(
+        (flag, True if getattr(defaults, keyword_of(flag), None) is False else value)
+        for flag, value in answers
+    )
+
+
 def with_answers(options: MappingOptions, answers: Iterable[Answer]) -> MappingOptions:
     """Return ``options`` with recalled flags added."""
-    return options.answered(Choice("", tuple(answers)))
+    return options.answered(Choice("", as_options(answers)))

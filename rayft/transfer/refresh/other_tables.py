@@ -210,14 +210,23 @@ class OtherTables:
     def _spare_other_columns(
         self, changes: RefreshChanges, name: str, ids: IntArray, *, of_nodes: bool
     ) -> None:
-        """Doubt the entities that have only the columns of another table with the same key."""
+        """Doubt the entities that another table with the same key may have given.
+
+        If each table has a column that the other lacks, the entities' properties tell them apart.
+        """
         inputs = [t for t in self._inputs if name in (t.labels if of_nodes else (t.type,))]
         given = {column for table in inputs for column in table.properties}
         for other in self._others:
-            is_alike = any(table.has_same_entities(other) for table in inputs)
+            alike = [table for table in inputs if table.has_same_entities(other)]
+            if not alike or other.source != self._database.source:
+                continue
             theirs = sorted({*other.properties} - given)
             ours = sorted(given - {*other.properties})
-            if is_alike and theirs and ours and other.source == self._database.source:
+            if not (theirs and ours):
+                # The two are one table, unless only their files' names have given them one label.
+                if other.name and other.header and any(table.has_guessed_name for table in alike):
+                    self.doubt(changes, ids, f"of :{name} would be lost that may be {other.name}'s")
+            else:
                 clauses = f"AND ({_has_any(theirs)}) AND NOT ({_has_any(ours)}) RETURN i"
                 rows = rows_of(self._database, ids, clauses, of_nodes=of_nodes)
                 text = f"of :{name} would be lost that have another table's column {theirs[0]}"

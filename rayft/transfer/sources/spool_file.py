@@ -32,13 +32,13 @@ from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.vector import Kind, Vector
 from rayft.transfer.entities import FileProblem, Origin, Skipped
-from rayft.transfer.entity_batches import Batch, Keys, Matching, NodeIdentity
+from rayft.transfer.entity_batches import Batch, BatchTable, Keys, Matching, NodeIdentity
 from rayft.transfer.sources.spool_directory import spool_directory
 from rayft.transfer.tables.csv_blocks import TableBlock
 
 _MEMORY_BYTES: Final = 16 * 2**20  # a spool up to this size needs no disk
 _TAG: Final = secrets.token_hex(8)  # the key of an object that stands for a value that JSON lacks
-_RECORDS: Final = (TableBlock, Batch, Keys, NodeIdentity, Skipped, Origin)
+_RECORDS: Final = (TableBlock, Batch, BatchTable, Keys, NodeIdentity, Skipped, Origin)
 
 
 class SpoolFile:

@@ -24,7 +24,7 @@ from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.part_names import partition_of, plain_text
 
 if TYPE_CHECKING:
-    from rayft.transfer.mapping.recorded_table import RecordedTable
+    from rayft.transfer.mapping.recorded_table import FileVersion, RecordedTable
 
 BLOCK_ROWS: Final = 10_000
 
@@ -64,10 +64,14 @@ class Table:
     has_guessed_key = False  # whether a proposal has chosen a key that may be unique by chance
     # Whether rows are matched by that key. If not, it only serves for links and for an index.
     is_matched_by_key = True
-    has_guessed_name = False  # whether a proposal has made the label or type from the table's name
+    has_guessed_name = False  # whether its label or type follows from its name, and from no flag
+    has_recalled_name = False  # whether ``--nodes`` or ``--relationships`` is from its record
     row_numbers: Sequence[str] = ()  # the columns with which pandas or R have numbered the rows
     record: RecordedTable | None = None  # what the database remembers about the table
+    is_recognized = False  # whether that record is known to be its own, and is not only similar
     answers: tuple[tuple[str, str], ...] = ()  # the user's flags that it is to remember
+    versions: tuple[FileVersion, ...] = ()  # the contents that it is to remember
+    loaded_version: FileVersion | None = None  # a recorded content with which its files begin
     header_lines = range(0)  # the lines of a CSV file or a sheet that name its columns
     has_named_header = False  # whether a flag has named those lines
     has_guessed_header = False  # whether the header is more than a plain reading of the first row

@@ -126,6 +126,13 @@ CASES = {
             "spendings.csv": "person_id,shop_id,amount\n1,7,10\n2,8,5\n",
         },
     ),
+    "similar name": Case(
+        {"class2.csv": "id,name\n1,Bob\n"},
+        2,
+        {"class1.csv": "id,name\n1,Ada\n"},
+        outcomes=[[{"id": 1, "name": "Bob"}], [{"id": 1, "name": "Ada"}, {"id": 1, "name": "Bob"}]],
+    ),
+    "longer name": Case({"people_new.csv": PEOPLE}, 2, {"people.csv": PEOPLE}),
     "which source": Case({"people.csv": PEOPLE}, 1, {"people.csv": PEOPLE}, False, "--part crm"),
     "whose facts": Case(
         {"people.csv": f"{PEOPLE}4,Di\n"},
@@ -236,7 +243,10 @@ def by_buttons(command: Command, case: Case, pick: Pick, monkeypatch: pytest.Mon
 
 
 def write(files: dict[str, str]) -> None:
+    """Make these the only files of the folder ``d``."""
     Path("d").mkdir(exist_ok=True)
+    for path in Path("d").iterdir():
+        path.unlink()
     for name, text in files.items():
         Path("d", name).write_text(text, "latin-1")
 

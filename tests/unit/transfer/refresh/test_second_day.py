@@ -82,7 +82,9 @@ def test_an_unchanged_table_without_a_key_is_not_doubled_after_it_was_scored(
     db.import_files(file("titanic.csv", "PassengerId,name\n1,Ada\n2,Bo\n"))
     db.query("MATCH (n) SET n.score = 1")
     assert db.import_files("titanic.csv").nodes_created == 0
-    db.refresh_files(file("titanic.csv", "PassengerId,name\n1,Ada\n2,Bob\n"))
+    with pytest.raises(rayft.FrameError, match=r"id='titanic\.PassengerId'"):
+        db.refresh_files(file("titanic.csv", "PassengerId,name\n1,Ada\n2,Bob\n"))
+    db.refresh_files("titanic.csv", id="titanic.PassengerId")
     assert values(db, "MATCH (n {score: 1}) RETURN n.name") == ["Ada", "Bob"]
 
 
@@ -147,10 +149,11 @@ def test_the_envelope_of_a_document_is_updated(db: rayft.Database) -> None:
 
 def test_answers_hold_for_the_file_of_the_next_day(db: rayft.Database) -> None:
     header = "mail,name,born\n"
-    first = file("staff-01.csv", f"{header}a,Zoë,01/02/2000\n", "cp1252")
+    first = file("staff-2027-01-01.csv", f"{header}a,Zoë,01/02/2000\n", "cp1252")
     db.import_files(first, id="mail", dates="dmy", encoding="cp1252")
     for day, encoding in enumerate(["cp1252", "utf-8", "cp1252"], 2):
-        db.import_files(file(f"staff-0{day}.csv", f"{header}a,Zoë,0{day}/03/2000\n", encoding))
+        text = f"{header}a,Zoë,0{day}/03/2000\n"
+        db.import_files(file(f"staff-2027-01-0{day}.csv", text, encoding))
         found = values(db, "MATCH (n) RETURN [n.name, toString(n.born)]")
         assert found == [["Zoë", f"2000-03-0{day}"]]
     (record,) = db.query("SHOW SOURCES").data()
@@ -262,10 +265,10 @@ def test_a_new_column_doubles_no_rows_without_a_key(db: rayft.Database) -> None:
 def test_another_table_with_the_same_name_is_not_merged_unasked(db: rayft.Database) -> None:
     db.import_files(file("data.csv", "id,name,age\n1,Ada,36\n"))
     file("data.csv", "id,product,price\n1,tea,3\n")
-    with pytest.raises(rayft.FrameError, match=r"(?s)mostly other columns.*id='data\.id'"):
+    with pytest.raises(rayft.FrameError, match=r"(?s)mostly other columns.*same_as='data=data'"):
         db.import_files("data.csv")
     assert values(db, "MATCH (n) RETURN n.product") == [None]
-    db.import_files("data.csv", id="data.id")
+    db.import_files("data.csv", same_as="data=data")
     db.import_files("data.csv")
     assert values(db, "MATCH (n) RETURN [n.name, n.product]") == [["Ada", "tea"]]
 

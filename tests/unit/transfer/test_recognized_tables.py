@@ -1,0 +1,246 @@
+"""Which earlier table a file is, which of its rows are old, and which flags apply again."""
+
+from pathlib import Path
+
+import pytest
+
+from rayft.transfer import file_import
+from tests.unit.transfer.import_run import Command, command
+
+__all__ = ["command"]
+
+NAMES = "MATCH (n) RETURN labels(n)[0] + ' ' + n.name ORDER BY id(n)"
+TOTAL = "MATCH (n:Payment) RETURN sum(n.amount)"
+
+
+def load(command: Command, name: str, text: str, flags: str = "", status: int = 0) -> None:
+    command.write({name: text})
+    command(f"'{name}' {flags}", status)
+
+
+def pay(command: Command, amounts: list[int], flags: str = "", status: int = 0) -> int:
+    """Import a file of payments without a key, and return the sum of all in the graph."""
+    rows = "".join(f"cash,{amount}\n" for amount in amounts)
+    load(command, "payments.csv", f"means,amount\n{rows}", flags, status)
+    return int(command.graph.values(TOTAL)[0])
+
+
+# ----------------------------------------------------------------- names
+
+
+@pytest.mark.parametrize("mode", ["", "--refresh"])
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ("customers", "customers (1)"),
+        ("customers", "customers-2027-01-11"),
+        ("customers_20270110_0830", "customers_20270111_0915"),
+        ("Customers 10-01-2027", "customers 11-01-2027 (2)"),
+    ],
+)
+def test_a_date_or_a_copys_number_makes_no_other_table(
+    command: Command, first: str, second: str, mode: str
+) -> None:
+    load(command, f"{first}.csv", "mail,name\na,Ada\n", "--id mail")
+    load(command, f"{second}.csv", "mail,name\na,Ava\n", mode)
+    assert command.graph.values(NAMES) == ["Customer Ava"]
+
+
+@pytest.mark.parametrize("mode", ["", "--refresh", "--check-only"])
+@pytest.mark.parametrize(
+    ("first", "second"), [("class1", "class2"), ("class_2023", "class_2024"), ("classes", "class")]
+)
+def test_a_similar_name_overwrites_nothing(
+    command: Command, first: str, second: str, mode: str
+) -> None:
+    load(command, f"{first}.csv", "id,name\n1,Ada\n")
+    load(command, f"{second}.csv", "id,name\n1,Bo\n", mode, status=1)
+    assert f"--same-as {second}={first}" in command.said
+    assert command.graph.values(NAMES) == ["Class Ada"]
+
+
+@pytest.mark.parametrize(
+    ("answer", "names"),
+    [("class1", ["Class Di"]), ("none", ["Class Ada", "Class2 Di", "Class3 Cy"])],
+)
+def test_the_answer_about_a_similar_name_is_remembered(
+    command: Command, answer: str, names: list[str]
+) -> None:
+    load(command, "class1.csv", "id,name\n1,Ada\n")
+    load(command, "class2.csv", "id,name\n1,Bo\n", f"--same-as class2={answer}")
+    load(command, "class3.csv", "id,name\n1,Cy\n")
+    load(command, "class2.csv", "id,name\n1,Di\n")
+    assert command.graph.values(NAMES) == names
+
+
+@pytest.mark.parametrize("key", ["id", "seat"])
+def test_a_refresh_of_one_file_deletes_no_rows_of_a_similar_one(command: Command, key: str) -> None:
+    rows = f"{key},name\n1,Ada\n2,Bo\n3,Cy\n"
+    load(command, "class1.csv", rows)
+    load(command, "class2.csv", f"{key},name\n4,Di\n")
+    load(command, "class1.csv", rows, "--refresh", status=1)
+    assert "may be class2's" in command.said
+    command("class1.csv class2.csv --refresh")
+    assert len(command.nodes()) == 4
+
+
+@pytest.mark.parametrize(
+    ("answer", "names"),
+    [("customers", ["Customer Cy"]), ("none", ["Customer Cy", "CustomerFinal Bo"])],
+)
+def test_a_longer_name_duplicates_nothing_unasked(
+    command: Command, answer: str, names: list[str]
+) -> None:
+    load(command, "customers.csv", "id,name\n1,Ada\n")
+    load(command, "customer_final.csv", "id,name\n1,Ava\n", status=1)
+    command(f"customer_final.csv --same-as customer_final={answer}")
+    load(command, "customer_final.csv", "id,name\n1,Bo\n")
+    load(command, "customers.csv", "id,name\n1,Cy\n")
+    assert command.graph.values(NAMES) == names
+
+
+def test_equal_columns_alone_raise_no_question(command: Command) -> None:
+    load(command, "customers.csv", "id,name\n1,Ada\n")
+    load(command, "suppliers.csv", "id,name\n1,Bo\n")
+    assert command.graph.values(NAMES) == ["Customer Ada", "Supplier Bo"]
+
+
+# ----------------------------------------------------------------- keys
+
+
+@pytest.mark.parametrize("column", ["customer_id", "ref"])
+def test_the_id_of_something_else_overwrites_nothing(command: Command, column: str) -> None:
+    load(command, "customer_payments.csv", f"{column},amount\n1,10\n2,5\n")
+    load(command, "customer_payments.csv", f"{column},amount\n1,20\n")
+    assert [node["amount"] for node in command.nodes()] == [10, 5, 20]
+
+
+def test_a_guessed_pair_of_columns_overwrites_nothing(command: Command) -> None:
+    load(command, "orders.csv", "id\n1\n2\n")
+    header = "order_id,line_no,amount\n"
+    load(command, "items.csv", f"{header}1,1,10\n1,2,5\n2,1,3\n", "--reference order_id=Order")
+    command("items.csv")
+    load(command, "items.csv", f"{header}1,1,11\n1,2,5\n2,1,3\n", status=1)
+    command("items.csv --id items.order_id,items.line_no")
+    load(command, "items.csv", f"{header}1,1,12\n1,2,5\n2,1,3\n")
+    assert [node["amount"] for node in command.nodes("Item")] == [12, 5, 3]
+
+
+def test_a_name_to_which_rows_refer_overwrites_nothing(command: Command) -> None:
+    people = "id,city\n1,Springfield\n2,Salem\n3,Salem\n"
+    command.write({"cities.csv": "name,state\nSpringfield,IL\nSalem,OR\n", "people.csv": people})
+    command(".")
+    load(command, "cities.csv", "name,state\nSpringfield,MA\n", status=1)
+    assert "--id cities.name" in command.said
+
+
+@pytest.mark.parametrize("addition", ["SET n.score = 1", "SET n:Checked", "CREATE (n)-[:TO]->(n)"])
+@pytest.mark.parametrize(("answer", "is_same_node"), [("customer_id", True), ("none", False)])
+def test_a_refresh_asks_before_a_guessed_key_gives_a_row_other_data(
+    command: Command, addition: str, answer: str, is_same_node: bool
+) -> None:
+    def refresh(amount: int, flags: str = "", status: int = 0) -> list[int]:
+        text = f"customer_id,amount\n1,{amount}\n2,5\n"
+        load(command, "payments.csv", text, f"--refresh {flags}", status)
+        return command.graph.values("MATCH (n {customer_id: 1}) RETURN id(n)")
+
+    refresh(10)
+    node = refresh(11)  # with nothing added to the node, it does not matter whether it is the same
+    command.graph.run(f"MATCH (n) {addition}", {})
+    refresh(20, status=1)
+    assert command.graph.values(TOTAL) == [16]
+    refresh(20, f"--id payments.{answer}")
+    assert (refresh(30) == node) == is_same_node
+    assert command.graph.values(TOTAL) == [35]
+
+
+# ----------------------------------------------------------------- rows without a key
+
+
+def test_a_log_that_grows_is_asked_nothing(command: Command) -> None:
+    assert pay(command, [10, 5]) == 15
+    assert pay(command, [10, 5, 10, 7]) == 32
+    assert pay(command, [10, 5, 10, 7]) == 32
+
+
+def test_a_file_that_was_loaded_before_is_known_among_others(command: Command) -> None:
+    pay(command, [10, 5])
+    assert pay(command, [3]) == 18
+    assert pay(command, [10, 5]) == 18
+    assert pay(command, [3, 4]) == 22
+
+
+@pytest.mark.parametrize("tuesday", [[10], [10, 7], [7, 10, 5], [3, 10]])
+def test_other_equal_rows_are_not_merged_unasked(command: Command, tuesday: list[int]) -> None:
+    pay(command, [10, 5])
+    pay(command, [3])
+    assert pay(command, tuesday, status=1) == 18
+
+
+def test_append_is_remembered_but_repeats_no_file(command: Command) -> None:
+    pay(command, [10, 5])
+    assert pay(command, [10, 7], "--append") == 32
+    assert pay(command, [5, 1]) == 38
+    assert "--append" in command.said
+    for amounts in ([5, 1], [10, 7], [10, 5]):
+        assert pay(command, amounts) == 38
+
+
+def test_skip_existing_is_remembered(command: Command) -> None:
+    pay(command, [10, 5])
+    assert pay(command, [7, 10], "--skip-existing") == 22
+    assert pay(command, [1, 7]) == 23
+
+
+def test_bad_rows_are_only_tolerated_again_in_the_same_file(command: Command) -> None:
+    text = "id,name\n1,Ada\n1,Ava\n2,Bo\n"
+    load(command, "people.csv", text, "--id id --bad-tolerance 1")
+    command("people.csv")
+    load(command, "people.csv", text.replace("Ava", "Eve"), status=1)
+
+
+# ----------------------------------------------------------------- flags
+
+
+@pytest.mark.parametrize("mode", ["", "--refresh"])
+def test_labels_and_types_are_remembered(command: Command, mode: str) -> None:
+    command.write({"staff.csv": "id,name\n1,Ada\n2,Bo\n", "pairs.csv": "a,b\n1,2\n"})
+    command("--nodes Person:Clerk=staff.csv --relationships KNOWS=pairs.csv --from a --to b")
+    command.write({"staff.csv": "id,name\n1,Ava\n2,Bo\n", "pairs.csv": "a,b\n1,2\n2,1\n"})
+    for _ in range(2):
+        command(f". {mode}")
+        assert [node["name"] for node in command.nodes()] == ["Ava", "Bo"]
+        assert command.relationships() == ["Ava KNOWS Bo", "Bo KNOWS Ava"]
+
+
+@pytest.mark.parametrize(
+    ("flags", "cell", "value"),
+    [
+        ("--null unknown", "unknown", None),
+        ("--array-delimiter / --column 'name=name:string[]'", "a/b", ["a", "b"]),
+        ("--dialect plain", '"Ada"', '"Ada"'),
+        ("--ignore-extra-columns", "Ada,more", "Ada"),
+    ],
+)
+def test_flags_for_cells_are_remembered(
+    command: Command, flags: str, cell: str, value: object
+) -> None:
+    load(command, "people.csv", "id,name\n1,x\n", flags)
+    for _ in range(2):
+        load(command, "people.csv", f"id,name\n1,x\n2,{cell}\n")
+        assert command.nodes()[1].get("name") == value
+
+
+def test_recorded_conventions_apply_at_the_first_opening(
+    command: Command, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    Path("people.csv").write_text("a,b\nid,name\n1,Zoë\n", "cp1252")
+    command("people.csv --encoding cp1252 --convention people=header:2")
+    openings = []
+    find_files = file_import.find_files
+    monkeypatch.setattr(
+        file_import, "find_files", lambda *given: openings.append(given) or find_files(*given)
+    )
+    command("people.csv")
+    assert len(openings) == 1
+    assert command.nodes() == [{"id": 1, "name": "Zoë"}]
