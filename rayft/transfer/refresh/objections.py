@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import islice
 
-from rayft.option_spelling import option
+from rayft.option_spelling import hint, option
 from rayft.transfer.importer import SHOWN_MAX
 from rayft.transfer.questions import Choice, Question
 from rayft.transfer.refresh.difference import Difference, RefreshOptions
@@ -35,7 +35,9 @@ def objection_lines(
         if len(violations) > SHOWN_MAX:
             yield "  ..."
     for question in about_guesses:
-        yield from question.lines()
+        text, *choices = question.lines()
+        yield text
+        yield from filter(None, map(hint, choices))  # the web UI shows those as buttons, later
     if difference.doubts:
         yield from _ownership_question(difference).lines()
     yield from too_many_removed(difference, options)
