@@ -69,6 +69,11 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
         return [value for name, value in self.answers if name == flag]
 
     @property
+    def is_of_file(self) -> bool:
+        """Whether the table is from a file, and not a data frame or a table of a SQL server."""
+        return bool(self.name and self.header) and not self.sql_table
+
+    @property
     def is_apart(self) -> bool:
         """Whether the user has said that this is another table than those with similar names."""
         return NO_TABLE in self.answers_to("same-as")

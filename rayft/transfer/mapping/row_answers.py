@@ -33,7 +33,7 @@ class RowAnswers:
 
 def add_row_answers(tables: Sequence[tuple[Table, TableMapping]], given: RowAnswers) -> None:
     """Add the given or recorded answers about rows to each table's ``answers``."""
-    keyless = [table for table, mapping in tables if table.has_guessed_key or not mapping.key]
+    keyless = [table for table, mapping in tables if not _has_certain_key(table, mapping)]
     loaded = [table for table, _ in tables]
     may_tolerate = given.bad_tolerance or any(map(_recorded_tolerance, loaded))
     set_versions(loaded if may_tolerate else keyless)
@@ -54,6 +54,11 @@ def appends_again(table: Table) -> bool:
 def tolerance_of(table: Table) -> int | None:
     """The bad rows that a table's load may have, by a given or a recorded answer."""
     return next((int(value) for flag, value in table.answers if flag == _BAD_TOLERANCE), None)
+
+
+def _has_certain_key(table: Table, mapping: TableMapping) -> bool:
+    key = mapping.key if mapping.ends else mapping.key_properties
+    return bool(key) and not table.has_guessed_key
 
 
 def _overlap_answers(table: Table, given: RowAnswers) -> tuple[Answer, ...]:

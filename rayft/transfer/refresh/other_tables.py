@@ -224,7 +224,7 @@ class OtherTables:
             ours = sorted(given - {*other.properties})
             if not (theirs and ours):
                 # The two are one table, unless only their files' names have given them one label.
-                if other.name and other.header and any(table.has_guessed_name for table in alike):
+                if other.is_of_file and any(t.is_of_file and t.has_guessed_name for t in alike):
                     self.doubt(changes, ids, f"of :{name} would be lost that may be {other.name}'s")
             else:
                 clauses = f"AND ({_has_any(theirs)}) AND NOT ({_has_any(ours)}) RETURN i"
