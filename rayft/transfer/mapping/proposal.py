@@ -29,7 +29,7 @@ from rayft.transfer.entities import FileProblem
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.declarations import Declarations
 from rayft.transfer.mapping.documents import Documents, type_column
-from rayft.transfer.mapping.drafts import MappingDraft
+from rayft.transfer.mapping.drafts import KEY_NAMES, MappingDraft
 from rayft.transfer.mapping.evidence import (
     Evidence,
     TargetDecision,
@@ -492,7 +492,11 @@ class _Proposer:
             is_certain = {*draft.plain_columns} <= ends
         else:
             # An own id stays certain if it is only unique within a sheet or a parent.
-            is_certain = any(map(draft.is_own_id, own))
+            has_own_id = any(map(draft.is_own_id, own))
+            # A sku is the id of the table to which others refer by it. Nested rows refer to
+            # whatever key was guessed for their parents, which proves nothing.
+            has_id_name = len(own) == 1 and names.words(own[0]) in KEY_NAMES
+            is_certain = has_own_id or (has_id_name and is_referred_to and not draft.key_is_nested)
         table.has_guessed_key = not is_certain
         table.has_guessed_name = table.has_recalled_name or not (
             draft.named.kind or profile.is_neo4j
