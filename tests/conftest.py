@@ -43,8 +43,8 @@ settings.register_profile("randomized", deadline=None, max_examples=50, derandom
 settings.register_profile("quick", deadline=None, max_examples=25, derandomize=True)
 settings.load_profile("quick")
 
-# Hypothesis parses the project's modules, to use their literals in examples. That takes each process
-# ten seconds, and seeded examples would change with every commit. It has no setting against it.
+# Hypothesis parses the project's modules, to use their literals in examples. That costs each
+# process seconds, and seeded examples would change with every commit. It has no setting against it.
 if hasattr(providers, "_EMPTY_CONSTANTS"):
     providers._get_local_constants = lambda: providers._EMPTY_CONSTANTS
     providers._get_imported_constants = lambda modules: providers._EMPTY_CONSTANTS
