@@ -45,7 +45,10 @@ NAMESPACE = "rayft"
 OBJECT_STORE_BYTES = 100 * 2**20
 # A loopback address that Ray does not replace.
 LOOPBACK = "127.0.0.2"
-NODE_START_SECONDS_MAX = 60.0
+# How long ``ray start`` may run. Ending it earlier would only make a busy host begin again.
+NODE_START_SECONDS_MAX = 180.0
+# How long a started node may take to appear among the cluster's nodes.
+NODE_LISTED_SECONDS_MAX = 60.0
 NODE_START_TRIES = 3
 TIMED_OUT = "timed out during startup"  # part of Ray's error message
 # The longest path of a socket below Ray's temporary directory.
@@ -348,17 +351,15 @@ class RayNode:
         while b"Ray runtime started" not in output.read_bytes():
             if self.process.poll() is not None or time.monotonic() > deadline:
                 last_lines = output.read_text("utf-8", "replace").strip().splitlines()[-8:]
-                is_slow = self.process.poll() is None or any(
-                    TIMED_OUT in line for line in last_lines
-                )
-                error_class = _TooSlow if is_slow else RayftError
+                has_given_up = any(TIMED_OUT in line for line in last_lines)
+                error_class = _TooSlow if has_given_up else RayftError
                 raise error_class("Ray did not start on this host:\n  " + "\n  ".join(last_lines))
             time.sleep(0.1)
         connect_ray(_gcs_address(head), _temp_dir=str(self.temporary))
         import ray
 
         (self.temporary / "job").write_text(ray.get_runtime_context().get_job_id(), "ascii")
-        deadline = time.monotonic() + NODE_START_SECONDS_MAX
+        deadline = time.monotonic() + NODE_LISTED_SECONDS_MAX
         while True:
             for node in ray.nodes():  # type: ignore[no-untyped-call]
                 if node["Alive"] and mark in node["Resources"]:
