@@ -283,7 +283,7 @@ class Follower:
             self._check_fit(copy.database, copy_bytes(copy.root))
             root = copy.root.fork()
             if compact(root):
-                self.copy = structs.replace(copy, root=root)
+                self.copy = structs.replace(copy, root=root.fork())  # as in ``Copy._applied``
 
     # ----------------------------------------------------------------- the asking thread
 

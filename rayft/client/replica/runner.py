@@ -1,4 +1,14 @@
-"""Runs a replica's statements: reads on a copy that is fresh enough, all else on the cluster."""
+"""Runs an embedded replica's statements: reads on a fresh enough copy, all else on the cluster.
+
+``ReplicaRunner`` takes the place of the handle's ``QueryRunner``. ``query`` enters at ``_run``, and
+``aquery`` at ``arun``. A read takes these steps, and goes to the cluster if any of them fails:
+
+1. ``local_reads.py`` prepares the statement, unless only a server may run it.
+2. The copy needs a recent enough *proof*: the time ``Copy.proven_at``, up to which it is known to
+   have all commits. With ``max_staleness=1``, that may be a second before the call. Otherwise the
+   read waits for a *round*, which is one request to the leader for all waiting reads.
+3. The statement runs on the copy, and the age of the proof is checked once more.
+"""
 
 import asyncio
 import threading
@@ -32,6 +42,7 @@ from rayft.graph.engine import Prepared
 PROOF_SECONDS_MAX: Final = 2.0
 
 _NOT_SENT: Final = (NotReachable, ParameterError)
+_LEVELS: Final = (False, True, *READ_LEVELS)  # the valid values of the option ``read``
 
 
 class _Read(NamedTuple):
@@ -59,9 +70,9 @@ def allowed_staleness(options: QueryOptions, default_seconds: float) -> float | 
     """
     level = options.read
     seconds = options.max_staleness
-    if level not in (False, True, *READ_LEVELS):
+    if level not in _LEVELS:
         return None
-    if seconds is not None and not (isinstance(seconds, int | float) and seconds >= 0):
+    if seconds is not None and not (isinstance(seconds, (int, float)) and seconds >= 0):
         return None
     if level == "linearizable":
         return 0.0
