@@ -22,6 +22,7 @@ from rayft.transfer.entity_batches import (
     id_text,
 )
 from rayft.transfer.mapping.model import Reference, TableMapping, key_space
+from rayft.transfer.mapping.row_answers import SKIP_EXISTING
 from rayft.transfer.tables.csv_blocks import TableBlock, take_records
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.transfer.tables.footers import without_footers
@@ -87,7 +88,7 @@ class MappedTable:
             guessed_key=mapping.key if table.has_guessed_key else (),
             is_recognized=table.is_recognized,
             loaded_row_count=table.loaded_version.row_count if table.loaded_version else 0,
-            skips_existing=("skip-existing", "") in table.answers,
+            skips_existing=SKIP_EXISTING in table.answers,
         )
 
     def with_mapping(

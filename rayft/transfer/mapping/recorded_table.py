@@ -62,7 +62,7 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
     # Whether it was first loaded without a record, so that the graph may have relationships at its
     # nodes whose tables are not recorded.
     is_adopted: bool = False
-    versions: tuple[FileVersion, ...] = ()  # the newest last; only where no key tells rows apart
+    versions: tuple[FileVersion, ...] = ()  # the newest last; empty if no later load needs them
 
     def answers_to(self, flag: str) -> list[str]:
         """The recorded values of one flag."""

@@ -1,9 +1,17 @@
 """Keeps a refresh from deleting what another table has loaded.
 
-An entity's provenance names its source, but not its table. The database's records
-(``source_records.py``) say which other tables there are, and which keys, columns and relationships
-they have. What only another table can have given stays. What either table may have given is a
-*doubt*, which the user must resolve. A graph with one table for each label and type has no doubts.
+A refresh removes the entities of its labels and types that have no row in its input. But two tables
+may fill one label: ``staff.csv`` may give ``(:Person {id})``, and ``authors.csv`` may give
+``(:Person {orcid})``. An entity names its source (``--part``), but not its table. So
+``comparison.py`` has ``OtherTables`` check the planned removals against the records of all tables
+(``source_records.py``). For a refresh of ``staff.csv``:
+
+* A node with only an ``orcid`` cannot be from the input, and is *spared*: it stays.
+* A node with both keys may be from either table, and is a *doubt*. The user must say with
+  ``--unclaimed`` whether to *take* it as the input's and delete it, or to *leave* it.
+
+A graph with one table for each label and type has no doubts. A table is *adopted* if 0.13.0 has
+loaded it, so that only its key is known. A *link* is a relationship type with its two ends' keys.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -25,6 +33,7 @@ from rayft.transfer.refresh.shared_changes import Departure
 from rayft.transfer.refresh.stored import StoredEntities, ids_where, joined_ids, owners, rows_of
 from rayft.transfer.source_records import record_of, recorded_tables, sees_only_own_records
 
+# In these clauses for ``rows_of``, ``x`` is a node and ``i`` is its id.
 _ATTACHED: Final = "MATCH (x)-[r]-() RETURN collect(i), collect(id(r))"
 _ATTACHED_WITH_TYPES: Final = """
 MATCH (x)-[r]-() RETURN i, id(r), type(r), CASE startNode(r) WHEN x THEN 0 ELSE 1 END
@@ -68,28 +77,32 @@ class OtherTables:
     # ----------------------------------------------------------------- nodes
 
     def spare_nodes(self, label: str) -> None:
-        """Look at a label's removed nodes. Call this after the relationships were compared."""
+        """Check a label's removed nodes. Call this after the relationships were compared."""
         changes = self._difference.labels[label]
-        if not len(changes.removed):
-            return
-        what = f"nodes :{label} would be deleted"
-        own_keys = [
-            f"({_has((label, table.key_properties))})"
-            for table in self._inputs
-            if label in table.labels
-        ]
+        if len(changes.removed):
+            self._spare_nodes_with_other_keys(changes, label)
+            self._doubt_tables_with_same_key(changes, label, changes.removed, of_nodes=True)
+            self._spare_nodes_with_other_relationships(changes, label)
+
+    def _spare_nodes_with_other_keys(self, changes: RefreshChanges, label: str) -> None:
+        own_tables = (table for table in self._inputs if label in table.labels)
+        own_keys = [f"({_has_key((label, table.key_properties))})" for table in own_tables]
         for key, nodes in self._with_keys(changes.removed, self._other_keys(label)):
-            shared = ids_where(self._database, nodes, " OR ".join(own_keys or ["true"]))
-            changes.spare(without(nodes, shared))  # no row of the input can have given these
-            self.doubt(changes, shared, f"{what} that have {_shown(key)}")
-        self._spare_other_columns(changes, label, changes.removed, of_nodes=True)
-        nodes, attached = self._attached(changes.removed)
-        found = owners(self._database, attached, of_nodes=False)
-        needed = distinct(nodes[~found.own & ~found.unnamed])
-        changes.spare(needed)
-        nodes_in_doubt = without(distinct(nodes[found.unnamed & ~found.own]), needed)
-        self.doubt(changes, nodes_in_doubt, f"{what} with relationships of no named source")
-        self._detach(attached[np.isin(nodes, changes.removed)])
+            with_both = ids_where(self._database, nodes, " OR ".join(own_keys or ["true"]))
+            changes.spare(without(nodes, with_both))  # no row of the input can have given these
+            text = f"nodes :{label} would be deleted that have {_shown(key)}"
+            self._doubt(changes, with_both, text)
+
+    def _spare_nodes_with_other_relationships(self, changes: RefreshChanges, label: str) -> None:
+        """Spare the nodes that other sources link to, and detach those that are still removed."""
+        nodes, relationships = self._attached(changes.removed)
+        owner = owners(self._database, relationships, of_nodes=False)
+        needed_by_others = distinct(nodes[~owner.own & ~owner.unnamed])
+        changes.spare(needed_by_others)
+        in_doubt = without(distinct(nodes[owner.unnamed & ~owner.own]), needed_by_others)
+        text = f"nodes :{label} would be deleted with relationships of no named source"
+        self._doubt(changes, in_doubt, text)
+        self._detach(relationships[np.isin(nodes, changes.removed)])
 
     def _other_keys(self, label: str) -> set[Key]:
         """The keys by which a node of ``label`` would also stand for a row of another table."""
@@ -114,14 +127,15 @@ class OtherTables:
         No later refresh would find those, as they no longer lead between the labels of their table.
         ``kept`` are the relationships that have a row in the input.
         """
-        found = [*rows_of(self._database, np.fromiter(departures, np.int64), _ATTACHED_WITH_TYPES)]
-        ids = np.array([row[1] for row in found], np.int64)
+        nodes = np.fromiter(departures, np.int64)
+        attached = [*rows_of(self._database, nodes, _ATTACHED_WITH_TYPES)]
+        ids = np.array([relationship for _, relationship, _, _ in attached], np.int64)
         owned = owners(self._database, ids, of_nodes=False)
-        is_open = ~np.isin(ids, joined_ids([kept, self._difference.removed_relationships]))
+        is_undecided = ~np.isin(ids, joined_ids([kept, self._difference.removed_relationships]))
         certain = []
         doubtful = []
-        for place in np.flatnonzero(is_open & (owned.own | owned.unnamed)).tolist():
-            node, relationship, kind, end = found[place]
+        for place in np.flatnonzero(is_undecided & (owned.own | owned.unnamed)).tolist():
+            node, relationship, kind, end = attached[place]
             departure = departures[node]
             source = self._database.source if owned.own[place] else ""
             if source and departure.is_last_of_source:
@@ -135,16 +149,20 @@ class OtherTables:
                 doubtful.append(relationship)
             elif is_of_lost_label:
                 (doubtful if is_of_kept_label else certain).append(relationship)
-        self._detach(np.array(certain + doubtful * (self._answer == "take"), np.int64))
+        if self._answer == "take":
+            certain += doubtful
+        self._detach(np.array(certain, np.int64))
         if doubtful and not self._answer:
             count = len(set(doubtful))
             self._difference.doubts.append(f"{count:,} relationships at nodes that lose a row")
 
     def _attached(self, nodes: IntArray) -> list[IntArray]:
+        """Return two parallel arrays: a node, and a relationship at that node."""
         pages = [[[], []], *rows_of(self._database, nodes, _ATTACHED)]
         return [np.concatenate(side).astype(np.int64) for side in zip(*pages, strict=True)]
 
     def _detach(self, ids: IntArray) -> None:
+        """Have the refresh delete these relationships, although they are not of its tables."""
         ids = distinct(joined_ids([self._difference.detached, ids]))
         self._difference.detached = without(ids, self._difference.removed_relationships)
 
@@ -153,7 +171,7 @@ class OtherTables:
     def spare_relationships(
         self, name: str, stored: StoredEntities, pairs: Collection[tuple[Key, Key]]
     ) -> None:
-        """Look at what a type would lose. ``pairs`` has the input's keys of the two ends."""
+        """Check what a type would lose. ``pairs`` has the input's keys of the two ends."""
         changes = self._difference.types[name]
         if self._answer == "take" or not len(self._losses(changes, name)):
             return
@@ -163,8 +181,8 @@ class OtherTables:
             ends = stored.ends[end][rows]
             for key, nodes in self._with_keys(distinct(ends), keys):
                 text = f"relationships :{name} would be lost whose nodes have {_shown(key)}"
-                self.doubt(changes, stored.ids[rows[np.isin(ends, nodes)]], text)
-        self._spare_other_columns(changes, name, self._losses(changes, name), of_nodes=False)
+                self._doubt(changes, stored.ids[rows[np.isin(ends, nodes)]], text)
+        self._doubt_tables_with_same_key(changes, name, self._losses(changes, name), of_nodes=False)
 
     def _other_ends(self, name: str, end: int) -> set[Key]:
         """The keys by which other tables of the source may find one end of a type."""
@@ -188,7 +206,7 @@ class OtherTables:
             rows = np.flatnonzero(np.isin(stored.ids, strays))
             for (label, _), ends in zip(link.ends, stored.ends, strict=True):
                 if label:
-                    nodes = ids_where(self._database, distinct(ends[rows]), _has((label, ())))
+                    nodes = ids_where(self._database, distinct(ends[rows]), _has_key((label, ())))
                     rows = rows[np.isin(ends[rows], nodes)]
             strays = without(strays, stored.ids[rows])
         changes = self._difference.types[name]
@@ -197,7 +215,7 @@ class OtherTables:
         is_recorded = any(new.replaces(old) for new in self._inputs for old in self._records)
         if self._has_unrecorded_links or not is_recorded:
             text = f"relationships :{name} of this source lead between other labels"
-            self.doubt(changes, joined_ids([strays, shared]), text)
+            self._doubt(changes, joined_ids([strays, shared]), text)
 
     def _losses(self, changes: RefreshChanges, name: str) -> IntArray:
         """The relationships that are removed, or are overwritten only because they are similar."""
@@ -207,7 +225,7 @@ class OtherTables:
 
     # ----------------------------------------------------------------- both
 
-    def _spare_other_columns(
+    def _doubt_tables_with_same_key(
         self, changes: RefreshChanges, name: str, ids: IntArray, *, of_nodes: bool
     ) -> None:
         """Doubt the entities that another table with the same key may have given.
@@ -225,15 +243,17 @@ class OtherTables:
             if not (theirs and ours):
                 # The two are one table, unless only their files' names have given them one label.
                 if other.is_of_file and any(t.is_of_file and t.has_guessed_name for t in alike):
-                    self.doubt(changes, ids, f"of :{name} would be lost that may be {other.name}'s")
+                    self._doubt(
+                        changes, ids, f"of :{name} would be lost that may be {other.name}'s"
+                    )
             else:
                 clauses = f"AND ({_has_any(theirs)}) AND NOT ({_has_any(ours)}) RETURN i"
                 rows = rows_of(self._database, ids, clauses, of_nodes=of_nodes)
                 text = f"of :{name} would be lost that have another table's column {theirs[0]}"
-                self.doubt(changes, np.array([entity for (entity,) in rows], np.int64), text)
-        self._spare_unrecorded_columns(changes, name, ids, inputs, of_nodes=of_nodes)
+                self._doubt(changes, np.array([entity for (entity,) in rows], np.int64), text)
+        self._doubt_adopted_tables(changes, name, ids, inputs, of_nodes=of_nodes)
 
-    def _spare_unrecorded_columns(
+    def _doubt_adopted_tables(
         self,
         changes: RefreshChanges,
         name: str,
@@ -259,16 +279,16 @@ class OtherTables:
         neutral = {PART, ROWS, *keys}
         found = [entity for entity, names in rows if {*names} >= keys and {*names} - neutral]
         text = f"of :{name} would be lost that have other properties, and no column of the input"
-        self.doubt(changes, np.array(found, np.int64), text)
+        self._doubt(changes, np.array(found, np.int64), text)
 
     def _with_keys(self, nodes: IntArray, keys: Collection[Key]) -> Iterator[tuple[Key, IntArray]]:
         """Yield keys, each with those of the nodes that have its label and its properties."""
         if keys and self._answer != "take":
             labels = {label for (label,) in rows_of(self._database, nodes, _LABELS)}
             for key in sorted(key for key in keys if key[0] in labels):
-                yield key, ids_where(self._database, nodes, _has(key))
+                yield key, ids_where(self._database, nodes, _has_key(key))
 
-    def doubt(self, changes: RefreshChanges, ids: IntArray, text: str) -> None:
+    def _doubt(self, changes: RefreshChanges, ids: IntArray, text: str) -> None:
         """Apply the user's answer to some entities that would be lost, or ask for it."""
         if self._answer == "leave":
             changes.spare(ids)
@@ -276,7 +296,7 @@ class OtherTables:
             self._difference.doubts.append(f"{len(ids):,} {text}")
 
 
-def _has(key: Key) -> str:
+def _has_key(key: Key) -> str:
     """The condition that the node ``x`` has the label and the properties of a key."""
     label, properties = key
     tests = [f"x.{quoted_name(name)} IS NOT NULL" for name in properties]
