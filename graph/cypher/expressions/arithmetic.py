@@ -5,6 +5,11 @@ whole chunk then goes through the scalar operators of ``value_arithmetic.py``, w
 and raise any error. So the fast path's test may have false positives, but no false negatives.
 Chunks of a few rows always take the scalar path, because the fixed cost of NumPy calls is larger:
 ``reduce`` computes one row at a time, however long its list is.
+
+``_apply_operator`` is the main flow. A *vector* is one column of a *chunk*, a batch of rows. Its
+``valid`` mask is false in null rows. ``boxed`` converts a vector to Python values, and ``tighten``
+converts them back. ``budget.lent_bytes`` counts the memory of large temporary values, and
+``without_operands`` releases the operands' share once the result exists.
 """
 
 from collections.abc import Callable, Sequence
@@ -60,18 +65,19 @@ def _safe_subtract(a: Array, b: Array) -> Array | None:
     return None if overflow.any() else difference
 
 
-def _largest(values: Array) -> int:
+def _largest_magnitude(values: Array) -> int:
     return max(int(values.max()), -int(values.min()))
 
 
 def _safe_multiply(a: Array, b: Array) -> Array | None:
-    if _largest(a) * _largest(b) < SAFE_PRODUCT:
+    if _largest_magnitude(a) * _largest_magnitude(b) < SAFE_PRODUCT:
         return np.asarray(a * b)
     estimate = np.abs(a.astype(np.float64) * b.astype(np.float64))
     return None if (estimate >= SAFE_PRODUCT).any() else a * b
 
 
 def _safe_divide(a: Array, b: Array) -> Array | None:
+    # A constant positive divisor and no negative dividend: rounding down is rounding toward zero.
     if len(b) == 1 and b[0] > 0 and a.min() >= 0:
         return np.asarray(a // b[0])
     if (b == 0).any() or (a == INT_MIN).any():
@@ -103,7 +109,7 @@ _FLOAT_KERNELS: dict[str, Callable[[Array, Array], Array]] = {
     "%": np.fmod,
 }
 _NUMERIC = (Kind.INT, Kind.FLOAT)
-_JOINED_KINDS = {"+": (Kind.STRING, Kind.INT), "||": (Kind.STRING,)}
+_CONCATENATED_KINDS = {"+": (Kind.STRING, Kind.INT), "||": (Kind.STRING,)}
 
 
 def both_valid(a: Vector, b: Vector, length: int) -> BoolArray | None:
@@ -118,7 +124,7 @@ def both_valid(a: Vector, b: Vector, length: int) -> BoolArray | None:
     return valid if valid is None or len(valid) == length else np.repeat(valid, length)
 
 
-def _calculated(
+def _apply_operator(
     operator: str, left: Vector, right: Vector, length: int, context: Context
 ) -> Vector:
     """Apply an arithmetic operator to two vectors. Either may be a constant of length 1.
@@ -127,16 +133,18 @@ def _calculated(
     values plus or minus a duration. If none applies, the scalar operator runs for each row.
     """
     if (isinstance(left, NestedVector) or isinstance(right, NestedVector)) and (
-        lists := counted_lists(_appended(operator, left, right, length), context)
+        lists := counted_lists(_concatenate_lists(operator, left, right, length), context)
     ):
         return lists
-    if _are_joined_by_kernel(operator, left, right) and (
+    if _suits_string_kernel(operator, left, right) and (
         texts := where_present([left, right], partial(kernels.joined_texts, context))
     ):
         return texts
     if length > _SMALL_ROWS:
         is_numeric = left.kind in _NUMERIC and right.kind in _NUMERIC
-        vector = (_typed if is_numeric else _joined)(operator, left, right, length)
+        vector = (_apply_to_numbers if is_numeric else _concatenate_strings)(
+            operator, left, right, length
+        )
         if vector is None and operator in ("+", "-") and (cells := cell_operands(left, right)):
             sign = 1 if operator == "+" else -1
             vector = moved(cells[0], cells[1], sign, SCALAR_OPERATORS[operator])
@@ -147,30 +155,37 @@ def _calculated(
     return tighten(counted((scalar(a, b) for a, b in pairs), context))
 
 
-def _are_joined_by_kernel(operator: str, left: Vector, right: Vector) -> bool:
+def _suits_string_kernel(operator: str, left: Vector, right: Vector) -> bool:
+    """Whether this is a concatenation of strings, and a side suits the string kernels."""
     if Kind.STRING not in (left.kind, right.kind):
         return False
     is_joined = operator == "+" or (operator == "||" and left.kind is right.kind)
     return is_joined and (is_for_kernels(left) or is_for_kernels(right))
 
 
-def _appended(operator: str, left: Vector, right: Vector, length: int) -> ListVector | None:
+def _concatenate_lists(
+    operator: str, left: Vector, right: Vector, length: int
+) -> ListVector | None:
     """Concatenate a column of lists with lists or single elements; None for other operands."""
     if operator not in ("+", "||") or (type(left) is Vector and length < NESTED_ROWS_MIN):
         return None
     sides = repeat(left, length), repeat(right, length)
     typed = list(map(typed_lists, sides))
+    # ``+`` needs a list on one side, since it can append an element. ``||`` needs two lists.
     if not (any if operator == "+" else all)(typed):
         return None
     return joined([lists or as_lists(side) for lists, side in zip(typed, sides, strict=True)])
 
 
-def _joined(operator: str, left: Vector, right: Vector, length: int) -> Vector | None:
+def _concatenate_strings(operator: str, left: Vector, right: Vector, length: int) -> Vector | None:
     """Concatenate strings without nulls, unless a result may exceed ``LARGE_VALUE``."""
-    kinds = _JOINED_KINDS.get(operator, ())
+    kinds = _CONCATENATED_KINDS.get(operator, ())
     if left.kind not in kinds or right.kind not in kinds:
         return None
-    if length >= CODED_ROWS_MIN and (coded := _joined_codes(left, right, length)) is not None:
+    if (
+        length >= CODED_ROWS_MIN
+        and (coded := _concatenate_coded_strings(left, right, length)) is not None
+    ):
         return coded
     firsts = plain_texts(left)
     seconds = plain_texts(right)
@@ -180,29 +195,31 @@ def _joined(operator: str, left: Vector, right: Vector, length: int) -> Vector |
     return objects(list(map(add, *sides)), Kind.STRING)
 
 
-def _joined_codes(left: Vector, right: Vector, length: int) -> Vector | None:
+def _concatenate_coded_strings(left: Vector, right: Vector, length: int) -> Vector | None:
     """Concatenate dictionary-encoded strings, once for each distinct pair of codes.
 
     Returns None unless each side is a constant or has a small dictionary.
     """
+    # Combine each row's two codes into one number, like two digits.
     pairs = np.zeros(length, np.int64)
-    count = 1
+    possible_pairs = 1
     for side in (left, right):
         if isinstance(side, TextVector):
             width = side.dictionary.code_count
             pairs = pairs * width + side.codes
-            count = count * width
-        if 2 * count > length or (len(side) > 1 and not isinstance(side, TextVector)):
+            possible_pairs = possible_pairs * width
+        if 2 * possible_pairs > length or (len(side) > 1 and not isinstance(side, TextVector)):
             return None
     distinct_pairs, places = distinct_codes(pairs)
+    # Pick one row for each distinct pair, concatenate those rows, and spread their results.
     rows = np.empty(len(distinct_pairs), np.int64)
     rows[places] = np.arange(length)
     left, right = (side if len(side) == 1 else side.take(rows) for side in (left, right))
-    texts = _joined("+", left, right, len(rows))
+    texts = _concatenate_strings("+", left, right, len(rows))
     return None if texts is None else TextList().add(texts).take(places)
 
 
-def _typed(operator: str, left: Vector, right: Vector, length: int) -> Vector | None:
+def _apply_to_numbers(operator: str, left: Vector, right: Vector, length: int) -> Vector | None:
     """Apply an operator to INT or FLOAT vectors; None if the scalar operators must do it."""
     valid = both_valid(left, right, length)
     if operator in ("||", "^"):
@@ -212,10 +229,10 @@ def _typed(operator: str, left: Vector, right: Vector, length: int) -> Vector | 
     with np.errstate(all="ignore"):
         if left.kind is Kind.INT and right.kind is Kind.INT:
             data = _INT_KERNELS[operator](left.data, right.data)
-            return None if data is None else Vector(Kind.INT, _full(data, length), valid)
+            return None if data is None else Vector(Kind.INT, _broadcast(data, length), valid)
         a = left.data.astype(np.float64, copy=False)
         b = right.data.astype(np.float64, copy=False)
-        return Vector(Kind.FLOAT, _full(_FLOAT_KERNELS[operator](a, b), length), valid)
+        return Vector(Kind.FLOAT, _broadcast(_FLOAT_KERNELS[operator](a, b), length), valid)
 
 
 class ArithmeticNode(BinaryNode):
@@ -228,7 +245,7 @@ class ArithmeticNode(BinaryNode):
         left = self.left.operand(chunk, context)
         right = self.right.operand(chunk, context)
         lent = context.budget.lent_bytes - lent
-        result = _calculated(self.operator, left, right, chunk.length, context)
+        result = _apply_operator(self.operator, left, right, chunk.length, context)
         return without_operands(result, lent, context)
 
 
@@ -240,17 +257,18 @@ class LongArithmeticNode(Compiled):
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         budget = context.budget
-        begun = budget.lent_bytes
+        lent_before = budget.lent_bytes
         result = self.operands[0].operand(chunk, context)
         for operator, operand in zip(self.operators, self.operands[1:], strict=True):
             right = operand.operand(chunk, context)
-            lent = budget.lent_bytes - begun
-            result = _calculated(operator, result, right, chunk.length, context)
+            lent = budget.lent_bytes - lent_before
+            result = _apply_operator(operator, result, right, chunk.length, context)
             result = without_operands(result, lent, context)
         return result
 
 
-def _full(data: Array, length: int) -> Array:
+def _broadcast(data: Array, length: int) -> Array:
+    """Repeat the result of two constants, so that there is one for each row."""
     return data if len(data) == length else np.repeat(data, length)
 
 

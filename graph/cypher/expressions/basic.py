@@ -3,6 +3,11 @@
 Reading a property of a NODE or RELATIONSHIP vector is one gather from the store for the whole
 chunk. The fields of maps and dates are also read for a whole column at once. Other values are
 handled row by row.
+
+Each class is a node of a compiled expression (``runtime/evaluation.py``). ``evaluate`` takes a
+*chunk*, a batch of rows, and returns a *vector* with one value for each row. ``operand`` may
+instead return a constant as a vector of length 1. ``context.root`` is the version of the graph that
+is read. ``boxed`` converts a vector to Python values, and ``tighten`` converts them back.
 """
 
 import itertools
@@ -74,10 +79,10 @@ class ParameterNode(Compiled):
     def operand(self, chunk: Chunk, context: Context) -> Vector:
         cached: Vector | None = context.cache.get(self)
         if cached is None:
-            if isinstance(given := context.parameters.get(self.name), Vector):
-                return given
-            if type(given) is ColumnarValue:
-                return given.vector
+            if isinstance(argument := context.parameters.get(self.name), Vector):
+                return argument
+            if type(argument) is ColumnarValue:
+                return argument.vector
             try:
                 cached = context.cache[self] = Vector.constant(self.value(context), 1)
             except OverflowError:
@@ -88,10 +93,10 @@ class ParameterNode(Compiled):
     def value(self, context: Context) -> Any:
         if self.name not in context.parameters:
             raise missing_parameter(self.name)
-        given = context.parameters[self.name]
-        if type(given) is ColumnarValue:
-            given = given.vector
-        return given.data[0] if isinstance(given, Vector) else given
+        argument = context.parameters[self.name]
+        if type(argument) is ColumnarValue:
+            argument = argument.vector
+        return argument.data[0] if isinstance(argument, Vector) else argument
 
 
 class ConstantFold(Compiled):
@@ -111,11 +116,11 @@ class ConstantFold(Compiled):
             return Vector.nulls(Kind.OBJECT, 0)
         cached: Vector | None = context.cache.get(self)
         if cached is None or context.may_hold_entities(self.parameters):
-            found = self.inner.evaluate(one_row(), context)
+            computed = self.inner.evaluate(one_row(), context)
             # If the value is still the same object, keep the old vector. IN reuses its hash set of
             # a list only as long as it gets the same vector.
-            if cached is None or found.typed or found.data[0] is not cached.data[0]:
-                cached = context.cache[self] = found
+            if cached is None or computed.typed or computed.data[0] is not cached.data[0]:
+                cached = context.cache[self] = computed
         return cached
 
 
@@ -168,12 +173,13 @@ def property_vector(subject: Vector, key: str, context: Context) -> Vector:
     if kind is Kind.NODE or kind is Kind.RELATIONSHIP:
         root = context.root
         read = root.node_property if kind is Kind.NODE else root.relationship_property
-        found = read(subject.data, key)
+        properties = read(subject.data, key)
         if subject.valid is not None:
-            found = with_nulls(found, subject.valid)
-        if context.check_deleted and has_nulls(found):
-            check_alive(subject, found.null_mask(), context)
-        return found
+            properties = with_nulls(properties, subject.valid)
+        # A deleted entity reads as null, but reading from it must be an error.
+        if context.check_deleted and has_nulls(properties):
+            check_alive(subject, properties.null_mask(), context)
+        return properties
     if isinstance(subject, MapVector):
         return subject.get(key)
     if isinstance(subject, TemporalVector) and (part := component_vector(subject, key)) is not None:
@@ -182,6 +188,7 @@ def property_vector(subject: Vector, key: str, context: Context) -> Vector:
     # Fast path for a column of maps, such as UNWIND produces. It needs no Python loop.
     with suppress(TypeError):
         return tighten(list(map(dict.get, values, itertools.repeat(key))))
+    # A column of Python objects may still hold only nodes, or only relationships.
     entities = tighten(values) if kind is Kind.OBJECT else subject
     if entities.kind is Kind.NODE or entities.kind is Kind.RELATIONSHIP:
         return property_vector(entities, key, context)
@@ -190,6 +197,7 @@ def property_vector(subject: Vector, key: str, context: Context) -> Vector:
 
 def has_nulls(vector: Vector) -> bool:
     """Whether any element is null."""
+    # The kinds before STRING are NumPy numbers, whose nulls are marked in ``valid``.
     if vector.kind < Kind.STRING:
         return vector.valid is not None and not vector.valid.all()
     if type(vector) is not Vector:  # a subclass can find its nulls without creating Python objects
@@ -206,8 +214,8 @@ def check_alive(subject: Vector, concerned: BoolArray, context: Context) -> None
     ids: IntArray = subject.data[concerned]
     if not len(ids):
         return
-    node = subject.kind is Kind.NODE
-    alive = context.root.nodes_alive(ids) if node else context.root.relationships_alive(ids)
+    is_node = subject.kind is Kind.NODE
+    alive = context.root.nodes_alive(ids) if is_node else context.root.relationships_alive(ids)
     if not alive.all():
         raise dead_entity(subject.kind, int(ids[~alive][0]), context.root.database)
 
@@ -232,13 +240,13 @@ def property_of(value: Any, key: str, context: Context) -> Any:
     if isinstance(value, Node | Relationship):  # a virtual entity, which is not stored
         return value.properties.get(key)
     if semantics.is_temporal(value):
-        found = values.component(value, key)
-        if found is None:
+        component = values.component(value, key)
+        if component is None:
             raise CypherTypeError(
                 f"No such field: {key} (of a {semantics.type_name(value)})",
                 diagnostics=gql.UNKNOWN_TEMPORAL_COMPONENT,
             )
-        return found
+        return component
     if isinstance(value, driver.Point):
         return _point_component(value, key)
     raise CypherTypeError(
@@ -278,9 +286,9 @@ class HasLabelsNode(Compiled):
             names = type_names(subject.data, context)
             same = [all(label == name for label in self.labels) for name in names]
             return Vector(Kind.BOOL, np.array(same, dtype=np.bool_), subject.valid)
-        return bool_vector([self._of(value, context) for value in boxed(subject)])
+        return bool_vector([self._test_value(value, context) for value in boxed(subject)])
 
-    def _of(self, value: Any, context: Context) -> bool | None:
+    def _test_value(self, value: Any, context: Context) -> bool | None:
         """The test for a single value, in a column that mixes several types."""
         if value is None:
             return None
@@ -299,6 +307,7 @@ class HasLabelsNode(Compiled):
 
 def type_names(ids: IntArray, context: Context) -> list[str | None]:
     """Return the type name of each relationship, including those this statement has deleted."""
+    # A deleted relationship has the type number -1.
     types = context.root.relationship_types(ids).tolist()
     names = {type: context.root.type_name(type) for type in set(types) if type >= 0}
     deleted = context.deleted_relationships

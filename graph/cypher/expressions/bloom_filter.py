@@ -2,6 +2,9 @@
 
 Most tested values are not in the list. The filter rejects them in a few vectorized passes over
 their integer and id fields, so that only the rest need a lookup.
+
+``membership_columns.py`` uses it for ``value IN list`` where rows have different lists. The *list
+number* says which list a row searches. A value may be a map or list with several *fields*.
 """
 
 from typing import Any
@@ -27,26 +30,27 @@ class BloomFilter:
     equal values, such as 1 and 1.0, could have different hashes.
     """
 
-    __slots__ = ("_bits", "_forms", "_is_used")
+    __slots__ = ("_bits", "_is_used", "_layouts")
 
     def __init__(self, members: int) -> None:
         self._bits = min((_SLOTS_PER_MEMBER * members + _SLOTS_MIN).bit_length(), _SLOT_BITS_MAX)
         self._is_used = np.zeros(1 << self._bits, np.bool_)
-        self._forms: set[Any] = set()
+        self._layouts: set[Any] = set()
 
     def add(self, numbers: IntArray, values: Vector) -> None:
-        form, columns = _integers(values)
-        self._forms.add(form)
+        layout, columns = _layout_and_integers(values)
+        self._layouts.add(layout)
         self._is_used[self._slots(numbers, columns)] = True
 
     def candidates(self, numbers: IntArray, values: Vector) -> IntArray:
         """The rows whose pair may have been added. Rows with a null value may be missing."""
-        form, columns = _integers(values)
-        if not columns or self._forms != {form}:
+        layout, columns = _layout_and_integers(values)
+        if not columns or self._layouts != {layout}:
             return np.arange(len(numbers))
         return np.flatnonzero(self._is_used.take(self._slots(numbers, columns)))
 
     def _slots(self, numbers: IntArray, columns: list[IntArray]) -> IntArray:
+        """Hash each row's list number and integer fields to a position in ``_is_used``."""
         mixed = numbers.astype(np.uint64) * _FACTOR
         for column in columns:
             mixed += column.astype(np.uint64)
@@ -55,10 +59,10 @@ class BloomFilter:
         return mixed.view(np.int64)
 
 
-def _integers(values: Vector) -> tuple[Any, list[IntArray]]:
+def _layout_and_integers(values: Vector) -> tuple[Any, list[IntArray]]:
     """Return a vector's layout (its keys and field kinds), and its integer and id columns."""
     keys, fields = (
         (values.keys, values.fields) if isinstance(values, StructVector) else ((), [values])
     )
-    form = keys, *[field.kind for field in fields]
-    return form, [field.data for field in fields if field.kind in _HASHED_KINDS]
+    layout = keys, *[field.kind for field in fields]
+    return layout, [field.data for field in fields if field.kind in _HASHED_KINDS]

@@ -71,8 +71,10 @@ class CallNode(Compiled):
         has_one_column = is_pure and len(varying_positions) == 1
         is_vectorized = bool(function.kernel or function.vector)
         self.varying = varying_positions[0] if varying_positions else 0
+        # Each way with the condition under which it may apply, in the order in which they are
+        # tried.
         ways: list[tuple[object, _Way]] = [
-            (has_one_column and function.implementation in CASES, CallNode._as_view),
+            (has_one_column and function.implementation in CASES, CallNode._as_case_view),
             (has_one_column and function.kernel, CallNode._for_dictionary),
             (varying_positions and function.kernel, CallNode._by_kernel),
             (has_one_column, CallNode._once_for_each_text),
@@ -100,15 +102,15 @@ class CallNode(Compiled):
     ) -> Vector:
         """Return the result of the first of ``ways`` that applies, or else go row by row."""
         for way in ways:
-            if (found := way(self, vectors, length, context)) is not None:
-                return found
+            if (result := way(self, vectors, length, context)) is not None:
+                return result
         return self._row_by_row(vectors, length, context)
 
-    def _with(self, vectors: list[Vector], values: Vector) -> list[Vector]:
+    def _with_varying(self, vectors: list[Vector], values: Vector) -> list[Vector]:
         """The arguments, with other values for the one that varies."""
         return [values if at == self.varying else v.slice(0, 1) for at, v in enumerate(vectors)]
 
-    def _as_view(self, vectors: list[Vector], length: int, context: Context) -> Vector | None:
+    def _as_case_view(self, vectors: list[Vector], length: int, context: Context) -> Vector | None:
         """Convert stored strings to lower or upper case lazily, when they are read."""
         case = CASES[self.function.implementation]
         return in_case(texts, case) if is_coded(texts := vectors[0]) else None
@@ -117,15 +119,15 @@ class CallNode(Compiled):
         """Run the kernel once on the column's whole dictionary, and look up each row."""
 
         def computed(texts: Vector) -> Vector | None:
-            found = self._by_kernel(self._with(vectors, texts), len(texts), context)
-            return found.coded() if isinstance(found, ArrowTexts) else found
+            results = self._by_kernel(self._with_varying(vectors, texts), len(texts), context)
+            return results.coded() if isinstance(results, ArrowTexts) else results
 
         column = vectors[self.varying]
         if self.function.nulls and has_nulls(column):
             return None  # a dictionary has no entry for null, whose result need not be null here
         is_suited = is_for_kernels(column) and not context.may_hold_entities(self.parameters)
-        found = is_suited and for_dictionaries(self, [column], computed, context)
-        return found[0] if found else None
+        results = is_suited and for_dictionaries(self, [column], computed, context)
+        return results[0] if results else None
 
     def _by_kernel(self, vectors: list[Vector], length: int, context: Context) -> Vector | None:
         """Run the function's kernel on the chunk, if it has enough rows."""
@@ -144,7 +146,7 @@ class CallNode(Compiled):
 
         def called(some: Vector) -> Vector:
             later = self.ways[self.ways.index(CallNode._once_for_each_text) + 1 :]
-            return self._results(later, self._with(vectors, some), len(some), context)
+            return self._results(later, self._with_varying(vectors, some), len(some), context)
 
         texts = vectors[self.varying]
         return for_each_text(self, texts, called, context) if is_coded(texts) else None
@@ -153,10 +155,10 @@ class CallNode(Compiled):
         self, vectors: list[Vector], length: int, context: Context
     ) -> Vector | None:
         """Call the function once for each distinct value, if values repeat in the chunk."""
-        if not (repeated := _repeated(vectors[self.varying])):
+        if not (repeated := _distinct_if_repeated(vectors[self.varying])):
             return None
         values, places = repeated
-        results = self._row_by_row(self._with(vectors, values), len(values), context)
+        results = self._row_by_row(self._with_varying(vectors, values), len(values), context)
         return (TextList().add(results) if results.kind is Kind.STRING else results).take(places)
 
     def _by_vector(self, vectors: list[Vector], length: int, context: Context) -> Vector | None:
@@ -170,21 +172,26 @@ class CallNode(Compiled):
         Some kernels and vector forms need constants as their further arguments, such as the
         precision of ``round(x, precision)``. They can then run once for each group.
         """
-        main = next((at for at, each in enumerate(vectors) if each.kind not in _KEY_KINDS), 0)
-        column = vectors[main]
-        keys = [each for at, each in enumerate(vectors) if at != main and len(each) > 1]
+        # One argument stays a column: the first that cannot be a grouping key, or else the first.
+        varying_at = next((at for at, each in enumerate(vectors) if each.kind not in _KEY_KINDS), 0)
+        column = vectors[varying_at]
+        keys = [each for at, each in enumerate(vectors) if at != varying_at and len(each) > 1]
         if len(column) < KERNEL_ROWS_MIN or not all(each.kind in _KEY_KINDS for each in keys):
             return None
         groups, count = Grouper(len(keys), keeps_keys=False).assign(keys, length)
         if count * _GROUP_ROWS_MIN > length:
             return None
         pieces = []
+        # Sort the row numbers by group, and cut them where a group ends.
         order = groups.astype(np.min_scalar_type(count)).argsort(kind="stable")  # a radix sort
         for rows in np.split(order, np.bincount(groups).cumsum()[:-1]):
-            some = [each.take(rows[:1]) if len(each) > 1 else each for each in vectors]
-            some[main] = column.take(rows)
+            group_arguments = [each.take(rows[:1]) if len(each) > 1 else each for each in vectors]
+            group_arguments[varying_at] = column.take(rows)
             try:
-                pieces.append((rows, self._results(self.ways[:-1], some, len(rows), context)))
+                # ``ways[:-1]`` is all ways but this one.
+                pieces.append(
+                    (rows, self._results(self.ways[:-1], group_arguments, len(rows), context))
+                )
             except CypherTypeError, CypherArgumentError:
                 return None  # the first row that fails may be in another group
         return scatter(pieces, length)
@@ -198,6 +205,7 @@ class CallNode(Compiled):
             return tighten([call(*leading) for _ in range(length)])
         columns = [boxed(vector, length) for vector in vectors]
         contexts = map(repeat, leading)
+        # If the function accepts nulls, or there are none, ``map`` can call it without a test.
         if function.nulls or not any(map(is_, chain(*columns), repeat(None))):
             return tighten(counted(map(call, *contexts, *columns), context))
         if len(columns) == 1 and not leading:
@@ -208,7 +216,7 @@ class CallNode(Compiled):
         return tighten(counted(values, context))
 
 
-def _repeated(vector: Vector) -> tuple[Vector, IntArray] | None:
+def _distinct_if_repeated(vector: Vector) -> tuple[Vector, IntArray] | None:
     """The distinct values of a vector, and for each row the position of its value among them.
 
     Returns None unless the vector holds many numbers, dates or computed strings, which repeat.
@@ -228,6 +236,7 @@ def _repeated(vector: Vector) -> tuple[Vector, IntArray] | None:
         codes, places = distinct_codes(np.where(nulls, -1, places))
     if 2 * len(codes) > len(vector):
         return None
+    # Pick one row for each distinct value.
     rows = np.empty(len(codes), np.int64)
     rows[places] = np.arange(len(places))
     return vector.take(rows), places

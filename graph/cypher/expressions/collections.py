@@ -3,6 +3,11 @@
 Each node has two forms. For many rows, the result is columnar: ``[a, b]`` becomes a
 ``TupleVector``, and ``{x: a}`` a ``MapVector``, which hold one vector for each position or key. For
 few rows, or values that have no such form, it is a vector of Python lists or dictionaries.
+
+``evaluate`` takes a *chunk*, a batch of rows, and returns a *vector* with one value for each row.
+``operand`` may instead return a constant as a vector of length 1. ``boxed`` converts a vector to
+Python values, and ``tighten`` and ``objects`` convert them back. ``counted`` checks the statement's
+deadline and memory limit while values are computed.
 """
 
 import math
@@ -29,12 +34,12 @@ from rayft.graph.values.text_vector import distinct_codes
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 
-def _is_struct(length: int, width: int) -> bool:
+def _suits_columnar_form(length: int, width: int) -> bool:
     """Whether ``length`` lists or maps of ``width`` values are stored as one vector per field."""
     return length >= NESTED_ROWS_MIN and 0 < width <= VECTORS_MAX
 
 
-def _maps(fields: dict[str, Vector], present: BoolArray | None = None) -> Vector:
+def _map_vector(fields: dict[str, Vector], present: BoolArray | None = None) -> Vector:
     return MapVector(list(fields.values()), tuple(fields), present)
 
 
@@ -47,7 +52,7 @@ class ListNode(Compiled):
         length = chunk.length
         if not self.items:
             return objects([[] for _ in range(length)])
-        if _is_struct(length, len(self.items)):
+        if _suits_columnar_form(length, len(self.items)):
             return TupleVector([item.evaluate(chunk, context) for item in self.items])
         columns = [boxed(item.operand(chunk, context), length) for item in self.items]
         return objects([list(row) for row in zip(*columns, strict=True)])
@@ -63,9 +68,9 @@ class MapNode(Compiled):
         length = chunk.length
         if not self.keys:
             return objects([{} for _ in range(length)])
-        if _is_struct(length, len(self.keys)):
+        if _suits_columnar_form(length, len(self.keys)):
             items = zip(self.keys, self.values, strict=True)
-            return _maps({key: value.evaluate(chunk, context) for key, value in items})
+            return _map_vector({key: value.evaluate(chunk, context) for key, value in items})
         columns = [boxed(value.operand(chunk, context), length) for value in self.values]
         keys = self.keys
         return objects([dict(zip(keys, row)) for row in zip(*columns)])  # noqa: B905
@@ -106,9 +111,13 @@ def property_columns(entities: Vector, context: Context) -> dict[str, Vector] | 
     if entities.kind not in (Kind.NODE, Kind.RELATIONSHIP) or entities.null_mask().any():
         return None
     ids = distinct_codes(entities.data)[0]
-    for some in (ids[:NESTED_ROWS_MIN], ids):  # a small sample usually shows if the keys differ
-        rows_by_key = dict(islice(root.keys_held(some, of_nodes=of_nodes), VECTORS_MAX + 1))
-        if len(rows_by_key) > VECTORS_MAX or {*map(len, rows_by_key.values())} != {len(some)}:
+    for tested_ids in (
+        ids[:NESTED_ROWS_MIN],
+        ids,
+    ):  # a small sample usually shows if the keys differ
+        rows_by_key = dict(islice(root.keys_held(tested_ids, of_nodes=of_nodes), VECTORS_MAX + 1))
+        # Each key must occur in every one of the entities.
+        if len(rows_by_key) > VECTORS_MAX or {*map(len, rows_by_key.values())} != {len(tested_ids)}:
             return None
     if any(
         root.may_be_large(k, of_nodes=of_nodes) or not root.has_short_values(k) for k in rows_by_key
@@ -130,8 +139,10 @@ class MapProjectionNode(Compiled):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         length = chunk.length
         subject = self.subject.evaluate(chunk, context)
+        # ``all_properties`` has the columns that ``.*`` adds. It stays None if the result cannot be
+        # columnar.
         all_properties: dict[str, Vector] | None = None
-        if _is_struct(length, len(self.items)):
+        if _suits_columnar_form(length, len(self.items)):
             all_properties = property_columns(subject, context) if ("*", None) in self.items else {}
         if all_properties is not None:
             fields: dict[str, Vector] = {}
@@ -145,7 +156,7 @@ class MapProjectionNode(Compiled):
                         else {key: property_vector(subject, key, context)}
                     )
             nulls = subject.null_mask()
-            return _maps(fields, ~nulls if nulls.any() else None)
+            return _map_vector(fields, ~nulls if nulls.any() else None)
         # The columnar form does not apply, so build a dictionary for each row.
         subjects = boxed(subject)
         rows: list[dict[str, Any] | None] = [None if s is None else {} for s in subjects]
@@ -180,6 +191,8 @@ class IndexNode(Compiled):
         length = chunk.length
         subject = self.subject.operand(chunk, context)
         index = self.index.operand(chunk, context)
+        # ``n[key]`` reads a property. That is one read for the column if all rows have the same
+        # key.
         if subject.kind is Kind.NODE or subject.kind is Kind.RELATIONSHIP:
             keys = boxed(index)
             if len(subject) == length and set(map(type, keys)) == {str}:
@@ -187,14 +200,15 @@ class IndexNode(Compiled):
                     return property_vector(subject, keys[0], context)
                 if subject.valid is None:
                     return _property_of_each(subject, keys, distinct, context)
-        elif (found := _indexed(subject, index, length)) is not None:
+        elif (found := _index_column(subject, index, length)) is not None:
             return found
         pairs = zip(boxed(subject, length), boxed(index, length), strict=True)
         return tighten([element_of(value, key, context) for value, key in pairs])
 
 
-def _indexed(subject: Vector, index: Vector, length: int) -> Vector | None:
+def _index_column(subject: Vector, index: Vector, length: int) -> Vector | None:
     """``subject[index]`` for a column of lists or maps; None if it must run row by row."""
+    # A constant index into columnar lists or maps selects one of their vectors.
     if isinstance(subject, StructVector) and len(index) == 1:
         (key,), width = boxed(index), len(subject.fields)
         if isinstance(subject, MapVector) and type(key) is str:
@@ -269,9 +283,9 @@ class SliceNode(Compiled):
             for end in written_ends:
                 lists = lists if end.valid is None else lists.with_nulls(end.valid)
             start, stop = ends
-            found = sliced(lists, start.data if start else 0, stop.data if stop else lists.sizes)
-            if found := counted_lists(found, context):
-                return found
+            slices = sliced(lists, start.data if start else 0, stop.data if stop else lists.sizes)
+            if slices := counted_lists(slices, context):
+                return slices
         bounds = ([OPEN_END] * length if end is None else boxed(end, length) for end in ends)
         rows = zip(boxed(subject, length), *bounds, strict=True)
         return objects(counted((slice_of(*row) for row in rows), context))
@@ -285,10 +299,10 @@ def slice_of(value: Any, start: Any, stop: Any) -> list[Any] | None:
     """Evaluate the slice ``value[start..stop]`` for a single value."""
     if value is None or start is None or stop is None:
         return None
-    return list(semantics.as_list(value)[_end(start) : _end(stop)])
+    return list(semantics.as_list(value)[_slice_bound(start) : _slice_bound(stop)])
 
 
-def _end(value: Any) -> int | None:
+def _slice_bound(value: Any) -> int | None:
     """Convert a slice bound. A Float is truncated, because JavaScript sends numbers as Floats."""
     if value is OPEN_END:
         return None

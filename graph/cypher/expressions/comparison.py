@@ -8,6 +8,10 @@ unrounded numbers.
 ``compare_vectors`` chooses the method by the kinds of the two columns. Stored strings are
 dictionary-encoded (``is_coded``), so they can often be compared by their integer codes, or once for
 each distinct string (``texts.py``).
+
+A *vector* is one column of a batch of rows, and its ``valid`` mask is false in null rows.
+``SCALAR_COMPARISONS`` defines the result for two single values, and every faster method must agree
+with it. A *kernel* is an operation on a whole column of strings.
 """
 
 import itertools
@@ -60,7 +64,7 @@ EXACT_FLOAT_INT = 2**53
 Array = npt.NDArray[Any]
 Pair = Callable[[Any, Any], Any]
 
-_PYTHON: dict[str, Pair] = {
+_PYTHON_OPERATORS: dict[str, Pair] = {
     "=": operators.eq,
     "<>": operators.ne,
     "<": operators.lt,
@@ -75,7 +79,7 @@ def _unequal(a: Any, b: Any, work: Work | None = None) -> bool | None:
     return None if equal is None else not equal
 
 
-def _strictly(a: Any, order: int | None, wanted: int) -> bool | None:
+def _has_strict_order(a: Any, order: int | None, wanted: int) -> bool | None:
     """Evaluate ``<`` or ``>`` from the result ``order`` of a three-way comparison.
 
     Equal points and equal durations give null.
@@ -86,7 +90,7 @@ def _strictly(a: Any, order: int | None, wanted: int) -> bool | None:
 
 
 def _less(a: Any, b: Any, work: Work | None = None) -> bool | None:
-    return _strictly(a, compare(a, b, work), -1)
+    return _has_strict_order(a, compare(a, b, work), -1)
 
 
 def _less_or_equal(a: Any, b: Any, work: Work | None = None) -> bool | None:
@@ -95,7 +99,7 @@ def _less_or_equal(a: Any, b: Any, work: Work | None = None) -> bool | None:
 
 
 def _greater(a: Any, b: Any, work: Work | None = None) -> bool | None:
-    return _strictly(a, compare(a, b, work), 1)
+    return _has_strict_order(a, compare(a, b, work), 1)
 
 
 def _greater_or_equal(a: Any, b: Any, work: Work | None = None) -> bool | None:
@@ -114,7 +118,7 @@ SCALAR_COMPARISONS: dict[str, Callable[..., bool | None]] = {
 }
 # For two values of one of these types, each comparison gives what Python's operator gives.
 COMPARED_AS_IN_PYTHON = frozenset((int, float, str))
-_IDENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
+_ENTITY_KINDS = (Kind.NODE, Kind.RELATIONSHIP)
 
 
 class CompareNode(BinaryNode):
@@ -127,9 +131,9 @@ class CompareNode(BinaryNode):
         right = self.right.operand(chunk, context)
         operator = self.operator
         if is_coded(left) and self.right.constant:
-            return self._of_texts(operator, left, right, context)
+            return self._compare_with_constant(operator, left, right, context)
         if is_coded(right) and self.left.constant:
-            return self._of_texts(MIRRORED_OPERATORS[operator], right, left, context)
+            return self._compare_with_constant(MIRRORED_OPERATORS[operator], right, left, context)
         if (
             is_coded(left)
             and is_coded(right)
@@ -141,7 +145,7 @@ class CompareNode(BinaryNode):
             left, right = ranks or (left, right)
         return compare_vectors(operator, left, right, chunk.length, context)
 
-    def _of_texts(
+    def _compare_with_constant(
         self, operator: str, texts: TextVector, constant: Vector, context: Context
     ) -> Vector:
         """Compare a column of dictionary-encoded strings with a constant."""
@@ -151,7 +155,7 @@ class CompareNode(BinaryNode):
             if codes is not None:
                 # A string that is not in the dictionary gets -1, which equals no code.
                 code = codes[0] if len(codes) else -1
-                return unless_null(_PYTHON[operator](texts.codes, code), texts)
+                return unless_null(_PYTHON_OPERATORS[operator](texts.codes, code), texts)
             if (equal := searched(self, "=", texts, text, context)) is not None:
                 return equal if operator == "=" else Vector(Kind.BOOL, ~equal.data, equal.valid)
 
@@ -169,19 +173,21 @@ def compare_vectors(
     b_kind = right.kind
     if a_kind is b_kind:
         if a_kind is Kind.STRING:
-            return _strings(operator, left, right, length)
-        if a_kind is not Kind.OBJECT and (a_kind not in _IDENTITIES or operator in ("=", "<>")):
-            return _numpy(operator, left, right, length)
+            return _compare_strings(operator, left, right, length)
+        # Numbers and booleans, and entities if they are tested for equality, which compares ids.
+        if a_kind is not Kind.OBJECT and (a_kind not in _ENTITY_KINDS or operator in ("=", "<>")):
+            return _compare_arrays(operator, left, right, length)
         cells = cell_operands(left, right)
+        # Both sides hold dates or times of one type. Durations are left to the scalar comparison.
         if cells and cells[0].type is cells[1].type is not TemporalType.DURATION:
-            return _moments(operator, *cells)
+            return _compare_temporals(operator, *cells)
         if operator in ("=", "<>") and (equal := _nested_equal(left, right, length, context)):
             return equal if operator == "=" else Vector(Kind.BOOL, ~equal.data, equal.valid)
     elif (a_kind, b_kind) in ((Kind.INT, Kind.FLOAT), (Kind.FLOAT, Kind.INT)):
         integers = left.data if a_kind is Kind.INT else right.data
         exact = (integers <= EXACT_FLOAT_INT) & (integers >= -EXACT_FLOAT_INT)
         if exact.all():
-            return _numpy(operator, left, right, length)
+            return _compare_arrays(operator, left, right, length)
     scalar = SCALAR_COMPARISONS[operator]
     pairs = zip(boxed(left, length), boxed(right, length), strict=True)
     if a_kind is b_kind:  # both may be lists or maps
@@ -193,6 +199,8 @@ def compare_vectors(
 def junction(truths: Sequence[Vector], *, conjunction: bool) -> Vector:
     """Combine BOOL vectors with AND (if ``conjunction``) or OR, in three-valued logic."""
     nulls = np.array([truth.null_mask() for truth in truths])
+    # A false operand decides AND, and a true one decides OR. An undecided row is null if it has a
+    # null operand.
     decided = ((np.array([truth.data for truth in truths]) != conjunction) & ~nulls).any(axis=0)
     valid = decided | ~nulls.any(axis=0) if nulls.any() else None
     return Vector(Kind.BOOL, decided != conjunction, valid)
@@ -204,6 +212,7 @@ def _nested_equal(left: Vector, right: Vector, length: int, context: Context) ->
         left, right = right, left
     if not isinstance(left, NestedVector) or length < NESTED_ROWS_MIN:
         return None
+    # Convert Python lists or maps to the columnar form of ``left``, if they fit it.
     right = (left.adopted(right) or right) if type(right) is Vector else right
     left = repeat(left, length)
     right = repeat(right, length)
@@ -212,39 +221,45 @@ def _nested_equal(left: Vector, right: Vector, length: int, context: Context) ->
         pairs = zip(left.fields, right.fields, strict=True)
         fields = [compare_vectors("=", a, b, length, context) for a, b in pairs]
         return junction(fields, conjunction=True).with_nulls(present)
-    one = typed_lists(left)
-    other = typed_lists(right)
-    if one is None or other is None:
+    left_lists = typed_lists(left)
+    right_lists = typed_lists(right)
+    if left_lists is None or right_lists is None:
         return None
-    equal = one.sizes == other.sizes
+    # Only lists of equal length can be equal. ``unknown`` marks the rows in which comparing two
+    # elements gave null.
+    equal = left_lists.sizes == right_lists.sizes
     unknown = np.zeros(length, np.bool_)
     # Long lists usually differ early, and only the scalar comparison can stop there.
-    if one.sizes[equal].sum() > COPIED_ELEMENTS_MAX:
+    if left_lists.sizes[equal].sum() > COPIED_ELEMENTS_MAX:
         return None
-    sides = [side.with_nulls(equal).pieces(itertools.repeat(CHUNK_ROWS)) for side in (one, other)]
+    sides = [
+        side.with_nulls(equal).pieces(itertools.repeat(CHUNK_ROWS))
+        for side in (left_lists, right_lists)
+    ]
     for (rows, a), (_, b) in zip(*sides, strict=True):
         context.deadline_check()
         same = compare_vectors("=", a, b, len(rows), context)
         nulls = same.null_mask()
-        equal[rows[~same.data & ~nulls]], unknown[rows[nulls]] = False, True
+        equal[rows[~same.data & ~nulls]] = False
+        unknown[rows[nulls]] = True
     return Vector(Kind.BOOL, equal, present & ~(equal & unknown))
 
 
-def _numpy(operator: str, left: Vector, right: Vector, length: int) -> Vector:
-    data: Array = _PYTHON[operator](left.data, right.data)
+def _compare_arrays(operator: str, left: Vector, right: Vector, length: int) -> Vector:
+    data: Array = _PYTHON_OPERATORS[operator](left.data, right.data)
     if len(data) != length:
         data = np.repeat(data, length)
     return Vector(Kind.BOOL, data, both_valid(left, right, length))
 
 
-def _moments(operator: str, left: TemporalVector, right: TemporalVector) -> Vector:
+def _compare_temporals(operator: str, left: TemporalVector, right: TemporalVector) -> Vector:
     """Compare temporal values of one type, by the first of their sort keys that differs."""
     (a, b), *others = zip(order_keys(left, [right]), order_keys(right, [left]), strict=True)
     order = a - b
     for a, b in others:
         order = np.where(order == 0, a - b, order)
     nulls = left.null_mask() | right.null_mask()
-    return Vector(Kind.BOOL, _PYTHON[operator](order, 0), ~nulls if nulls.any() else None)
+    return Vector(Kind.BOOL, _PYTHON_OPERATORS[operator](order, 0), ~nulls if nulls.any() else None)
 
 
 def _have_one_dictionary(left: TextVector, right: TextVector) -> bool:
@@ -252,18 +267,19 @@ def _have_one_dictionary(left: TextVector, right: TextVector) -> bool:
     return left.dictionary == right.dictionary and left.dictionary.is_distinct
 
 
-def _strings(operator: str, left: Vector, right: Vector, length: int) -> Vector:
-    python = _PYTHON[operator]
+def _compare_strings(operator: str, left: Vector, right: Vector, length: int) -> Vector:
+    python = _PYTHON_OPERATORS[operator]
     is_equality = operator in ("=", "<>")
     if is_equality and is_coded(left) and is_coded(right) and _have_one_dictionary(left, right):
+        # The code 0 means null.
         valid = (left.codes != 0) & (right.codes != 0)
         return Vector(Kind.BOOL, python(left.codes, right.codes), None if valid.all() else valid)
     has_objects = any(type(side) is Vector and len(side) > 1 for side in (left, right))
-    is_long = not has_objects and (is_for_kernels(left) or is_for_kernels(right))
-    if is_long and (
-        found := where_present([left, right], partial(kernels.compared_texts, operator))
+    suits_kernel = not has_objects and (is_for_kernels(left) or is_for_kernels(right))
+    if suits_kernel and (
+        result := where_present([left, right], partial(kernels.compared_texts, operator))
     ):
-        return found
+        return result
     missing = left.null_mask() | right.null_mask()
     present = ~missing if missing.any() else None
     sides = left.data, right.data
@@ -284,25 +300,32 @@ class StringPredicateNode(BinaryNode):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         subject = self.left.operand(chunk, context)
         pattern = self.right.operand(chunk, context)
-        is_long = len(pattern) >= KERNEL_ROWS_MIN or (
+        suits_kernel = len(pattern) >= KERNEL_ROWS_MIN or (
             self.right.constant and type(subject) is ArrowTexts and is_for_kernels(subject)
         )
-        if is_long and (
-            found := kernels.called(self.operator.lower(), context, [subject, pattern], node=self)
+        if suits_kernel and (
+            result := kernels.called(self.operator.lower(), context, [subject, pattern], node=self)
         ):
-            return found
+            return result
         if not is_coded(subject) or not self.right.constant:
-            return self._tested(subject, pattern, chunk.length, context)
+            return self._test_each_row(subject, pattern, chunk.length, context)
         pattern = pattern.slice(0, 1)
         if type(text := pattern.data[0]) is not str:
             return Vector.nulls(Kind.BOOL, chunk.length)
-        if (found := searched(self, self.operator, subject, text, context)) is not None:
-            return found
+        # Dictionary-encoded strings and a constant pattern: search the stored bytes, or else test
+        # each distinct string once.
+        if (result := searched(self, self.operator, subject, text, context)) is not None:
+            return result
         return for_each_text(
-            self, subject, lambda some: self._tested(some, pattern, len(some), context), context
+            self,
+            subject,
+            lambda some: self._test_each_row(some, pattern, len(some), context),
+            context,
         )
 
-    def _tested(self, subject: Vector, pattern: Vector, length: int, context: Context) -> Vector:
+    def _test_each_row(
+        self, subject: Vector, pattern: Vector, length: int, context: Context
+    ) -> Vector:
         test = STRING_TESTS[self.operator]
         pairs = zip(boxed(subject, length), boxed(pattern, length), strict=True)
         return bool_vector(

@@ -15,7 +15,7 @@ from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 # An id that no entity has.
-_NOBODY = -1
+_NO_ENTITY = -1
 _POWERS = 10 ** np.arange(16)  # ``ID_MAX`` has 15 digits
 
 
@@ -37,6 +37,7 @@ def _ranks(ids: Vector) -> Vector:
     As strings, "10" sorts before "9". So each id is padded with zeros on the right to a fixed
     number of digits. The number of its own digits breaks the tie between "1" and "10".
     """
+    # ``digits`` is the number of digits minus one, so it is below 16.
     digits = _POWERS[1:].searchsorted(ids.data, "right")
     return Vector(Kind.INT, ids.data * _POWERS[::-1].take(digits) * 16 + digits, ids.valid)
 
@@ -62,10 +63,10 @@ def numbers_asked(value: Any, kind: Kind, database: str) -> Any:
         return None
     if type(value) is str:
         number = (node_number if kind is Kind.NODE else relationship_number)(value, database)
-        return _NOBODY if number is None else number
+        return _NO_ENTITY if number is None else number
     if type(value) is list or type(value) is tuple:
         return [
-            numbers_asked(item, kind, database) if item is None or type(item) is str else _NOBODY
+            numbers_asked(item, kind, database) if item is None or type(item) is str else _NO_ENTITY
             for item in value
         ]
-    return _NOBODY
+    return _NO_ENTITY

@@ -6,6 +6,11 @@ subexpression that uses only literals and parameters is computed once per run.
 
 Aggregations and patterns do not belong here: the planner replaces them by variables that stand for
 columns of its operators before it compiles (``trees.substitute``).
+
+For example, ``n.age > $x`` becomes ``CompareNode(PropertyNode(VariableNode("n"), "age"),
+ParameterNode("x"), ">")``. A new type of expression needs a function here and an entry in
+``_COMPILERS``. In a ``Scope``, ``element`` is the variable of the enclosing loop over a list, and
+``own`` names the entities whose reads a write clause records for each row.
 """
 
 from collections.abc import Callable
@@ -177,15 +182,15 @@ def _index(expression: syntax.Index, scope: Scope) -> Compiled:
     )
 
 
-def _optional(expression: syntax.Expression | None, scope: Scope) -> Compiled | None:
+def _compile_optional(expression: syntax.Expression | None, scope: Scope) -> Compiled | None:
     return None if expression is None else compile_expression(expression, scope)
 
 
 def _slice(expression: syntax.Slice, scope: Scope) -> Compiled:
     return SliceNode(
         compile_expression(expression.subject, scope),
-        _optional(expression.start, scope),
-        _optional(expression.stop, scope),
+        _compile_optional(expression.start, scope),
+        _compile_optional(expression.stop, scope),
     )
 
 
@@ -201,7 +206,7 @@ def _map(expression: syntax.MapLiteral, scope: Scope) -> Compiled:
 def _projection(expression: syntax.MapProjection, scope: Scope) -> Compiled:
     return MapProjectionNode(
         compile_expression(expression.subject, scope),
-        [(key, _optional(value, scope)) for key, value in expression.items],
+        [(key, _compile_optional(value, scope)) for key, value in expression.items],
     )
 
 
@@ -220,8 +225,8 @@ def _binary(expression: syntax.Binary, scope: Scope) -> Compiled:
         operands = [compile_expression(e, scope) for e in junction_operands(expression, operator)]
         return JunctionNode(operator == "AND", operands, variables_in(expression))
     if operator in ("=", "<>", "IN"):
-        if is_element_id(expression.left) and _element_id_of(expression.left, scope) is None:
-            return _either_form(expression, scope)
+        if is_element_id(expression.left) and _element_id_kind(expression.left, scope) is None:
+            return _compare_with_both_id_forms(expression, scope)
         left, right = compile_equated(expression.left, expression.right, scope, scope)
     else:
         left = compile_expression(expression.left, scope)
@@ -251,18 +256,22 @@ def compile_equated(
     Element ids are compared by the numeric ids that they contain. That is fast, and also matches
     ids in the format of older releases (``rayft.graph.values.element_ids``).
     """
-    kinds = _element_id_of(left, left_scope), _element_id_of(right, right_scope)
+    kinds = _element_id_kind(left, left_scope), _element_id_kind(right, right_scope)
     match kinds:
         case (Kind() as kind, None):
-            asked = NumbersAsked(compile_expression(right, right_scope), kind)
-            return _number_of(left, left_scope), ConstantFold(asked) if asked.constant else asked
+            numeric_ids = NumbersAsked(compile_expression(right, right_scope), kind)
+            return _compile_numeric_id(left, left_scope), ConstantFold(
+                numeric_ids
+            ) if numeric_ids.constant else numeric_ids
         case (None, Kind() as kind):
-            asked = NumbersAsked(compile_expression(left, left_scope), kind)
-            return ConstantFold(asked) if asked.constant else asked, _number_of(right, right_scope)
+            numeric_ids = NumbersAsked(compile_expression(left, left_scope), kind)
+            return ConstantFold(
+                numeric_ids
+            ) if numeric_ids.constant else numeric_ids, _compile_numeric_id(right, right_scope)
     return compile_expression(left, left_scope), compile_expression(right, right_scope)
 
 
-def _element_id_of(expression: syntax.Expression, scope: Scope) -> Kind | None:
+def _element_id_kind(expression: syntax.Expression, scope: Scope) -> Kind | None:
     """The kind of ``x`` if the expression is ``elementId(x)`` and the kind is known; else None."""
     if not is_element_id(expression):
         return None
@@ -279,7 +288,7 @@ def is_element_id(expression: syntax.Expression) -> TypeGuard[syntax.FunctionCal
     )
 
 
-def _either_form(expression: syntax.Binary, scope: Scope) -> Compiled:
+def _compare_with_both_id_forms(expression: syntax.Binary, scope: Scope) -> Compiled:
     """Compile ``=``, ``<>`` or ``IN`` on ``elementId(x)`` when the kind of ``x`` is unknown.
 
     The value is compared with both the current element id and its old form, ``toString(id(x))``.
@@ -298,7 +307,7 @@ def _either_form(expression: syntax.Binary, scope: Scope) -> Compiled:
     return NotNode(either) if expression.operator == "<>" else either
 
 
-def _number_of(expression: syntax.Expression, scope: Scope) -> Compiled:
+def _compile_numeric_id(expression: syntax.Expression, scope: Scope) -> Compiled:
     """Compile ``id(x)`` in place of the expression ``elementId(x)``."""
     assert isinstance(expression, syntax.FunctionCall)
     return _call(replace(expression, name="id"), scope)
@@ -343,12 +352,12 @@ def _matches_labels(expression: syntax.MatchesLabels, scope: Scope) -> Compiled:
 
 def _case(expression: syntax.Case, scope: Scope) -> Compiled:
     return CaseNode(
-        _optional(expression.subject, scope),
+        _compile_optional(expression.subject, scope),
         [
             (compile_expression(condition, scope), compile_expression(value, scope))
             for condition, value in expression.branches
         ],
-        _optional(expression.otherwise, scope),
+        _compile_optional(expression.otherwise, scope),
         variables_in(expression),
         expression.tests,
     )
@@ -363,8 +372,8 @@ def _comprehension(expression: syntax.ListComprehension, scope: Scope) -> Compil
     return ComprehensionNode(
         expression.variable,
         compile_expression(expression.source, scope),
-        _optional(expression.predicate, inner),
-        _optional(expression.projection, inner),
+        _compile_optional(expression.predicate, inner),
+        _compile_optional(expression.projection, inner),
         variables_in(expression),
     )
 
@@ -377,11 +386,11 @@ def _quantifier(expression: syntax.Quantifier, scope: Scope) -> Compiled:
         compile_expression(expression.source, scope),
         compile_expression(expression.predicate, inner),
         variables_in(expression),
-        _optional(_lookup(expression), scope),
+        _compile_optional(_as_in_test(expression), scope),
     )
 
 
-def _lookup(test: syntax.Quantifier) -> syntax.Expression | None:
+def _as_in_test(test: syntax.Quantifier) -> syntax.Expression | None:
     """Rewrite a quantifier as an IN test, if its operands are safe to evaluate twice."""
     membership = as_membership(test)
     simple_types = {syntax.Parameter, syntax.Property, syntax.Variable}
@@ -395,7 +404,7 @@ def _lookup(test: syntax.Quantifier) -> syntax.Expression | None:
 
 def _reduce(expression: syntax.Reduce, scope: Scope) -> Compiled:
     inner = scope.child({expression.accumulator: None, expression.variable: None})
-    total = expression.accumulator
+    accumulator = expression.accumulator
     name = expression.variable
     names = variables_in(expression)
     initial, source = (
@@ -406,12 +415,20 @@ def _reduce(expression: syntax.Reduce, scope: Scope) -> Compiled:
     match body:
         # For the body ``CASE WHEN test THEN ... ELSE accumulator END``, first filter the list by
         # ``test`` in one vectorized pass. The other elements would not change the accumulator.
-        case syntax.Case(None, ((test, then),), syntax.Variable(other)) if other == total != name:
-            if isinstance(step, CaseNode) and not step.volatile and total not in variables_in(test):
-                body, (passes, step) = then, step.branches[0]
+        case syntax.Case(None, ((test, then),), syntax.Variable(other)) if (
+            other == accumulator != name
+        ):
+            if (
+                isinstance(step, CaseNode)
+                and not step.volatile
+                and accumulator not in variables_in(test)
+            ):
+                body = then
+                passes, step = step.branches[0]
                 source = ComprehensionNode(name, source, passes, None, names)
-    is_linear = [*walk(body)].count(syntax.Variable(total)) == 1
-    return ReduceNode(total, initial, name, source, step, names, is_linear)
+    # ``ReduceNode`` has fast paths for a body that reads the accumulator exactly once.
+    is_linear = [*walk(body)].count(syntax.Variable(accumulator)) == 1
+    return ReduceNode(accumulator, initial, name, source, step, names, is_linear)
 
 
 def _call(expression: syntax.FunctionCall, scope: Scope) -> Compiled:
@@ -442,6 +459,7 @@ def _call(expression: syntax.FunctionCall, scope: Scope) -> Compiled:
 # computed once for the whole list (``OncePerRow``).
 _COSTLY = (syntax.FunctionCall, syntax.ListComprehension, syntax.Quantifier, syntax.Reduce)
 
+# The part of an entity that each of these functions reads.
 _PARTS_READ = {
     **dict.fromkeys(("keys", "properties"), EntityPart.PROPERTIES),
     "labels": EntityPart.LABELS,

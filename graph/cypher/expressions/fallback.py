@@ -8,6 +8,10 @@ are found by splitting the chunk repeatedly.
 For ``n.age * 2 > 60``, suppose that some nodes have a string as their age. The rows are grouped by
 the types of the operands. The group with integers is evaluated as one vector, and the group with
 strings fails as a whole, and gets the default.
+
+A *chunk* is a batch of rows, and a *vector* is one of its columns. ``FallbackNode`` is the entry
+point, and ``_FallibleExpression`` does the search. A *value error* is one that a row's values
+cause, unlike an exceeded limit (``logic.is_value_error``).
 """
 
 from __future__ import annotations
@@ -35,10 +39,11 @@ _SPLIT_PARTS = 16  # tuning only; tests vary it from 2 to 4
 # The rows of a failing group up to this size are evaluated one by one.
 _SINGLY_ROWS_MAX = 128  # tuning only; tests vary it from 1 to 16
 _CONTAINERS: dict[type, str] = {dict: "map", list: "list", tuple: "list"}
-_TRUTHS = (bool, list, type(None))  # the types that a filter accepts as a predicate
+_PREDICATE_TYPES = (bool, list, type(None))  # the types that a filter accepts as a predicate
 # Types whose equal values are interchangeable. Floats are not among them: 0.0 equals -0.0.
-_EXACT = (bool, int, str, type(None))
+_INTERCHANGEABLE_TYPES = (bool, int, str, type(None))
 _ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
+# Only the first operand of these expressions is certain to be evaluated.
 _CONDITIONAL = (s.Case, s.Comparison, s.ListComprehension, s.MapProjection, s.Quantifier)
 
 
@@ -77,17 +82,17 @@ class FallbackNode(Compiled):
             record_predicate_error(context, error)
         default = self.default
         if whole is not None:  # every row has a value, but some values are not booleans
-            return Vector(Kind.BOOL, _truths(whole, default))
+            return Vector(Kind.BOOL, _to_filter_mask(whole, default))
         # Evaluate one row for each distinct input, and copy its result to the equal rows.
         inputs = narrow(chunk, self.names)
-        representatives = self._first_equals(inputs, context)
+        representatives = self._representative_rows(inputs, context)
         mask = np.full(chunk.length, default)
         firsts = np.flatnonzero(representatives == np.arange(chunk.length))
         for rows, values in self.first.evaluate(inputs.take(firsts, len(firsts)), context)[0]:
-            mask[firsts[rows]] = _truths(values, default)
+            mask[firsts[rows]] = _to_filter_mask(values, default)
         return Vector(Kind.BOOL, mask[representatives])
 
-    def _first_equals(self, chunk: Chunk, context: Context) -> IntArray:
+    def _representative_rows(self, chunk: Chunk, context: Context) -> IntArray:
         """Map each row to the first row that is known to give the predicate the same inputs."""
         if not self.names and not self.volatile:
             return np.zeros(chunk.length, np.int64)
@@ -102,22 +107,27 @@ class FallbackNode(Compiled):
         parts = [*map(_equality_keys, columns)]
         keys = parts[0] if len(parts) == 1 else zip(*parts, strict=True)
         firsts: dict[object, int] = {}
+        # ``setdefault`` returns the number of the first row that had the key.
         rows = map(firsts.setdefault, keys, range(chunk.length))
         return np.fromiter(rows, np.int64, chunk.length)
 
 
-def _truths(values: Vector, default: bool) -> BoolArray:
+def _to_filter_mask(values: Vector, default: bool) -> BoolArray:
     """Convert values to a filter's booleans. A value of an invalid type gives ``default``."""
-    truths = [v is True or (bool(v) if type(v) in _TRUTHS else default) for v in boxed(values)]
+    truths = [
+        v is True or (bool(v) if type(v) in _PREDICATE_TYPES else default) for v in boxed(values)
+    ]
     return np.array(truths, np.bool_)
 
 
 def _equality_keys(values: list[object]) -> list[object]:
     """Return a hashable key for each value. Values with equal keys are interchangeable."""
     types = {*map(type, values)}
-    if types.issubset(_EXACT) and not types >= {bool, int}:  # in Python, True == 1
+    if types.issubset(_INTERCHANGEABLE_TYPES) and not types >= {bool, int}:  # in Python, True == 1
         return values
-    return [(type(v), v) if type(v) in _EXACT else row for row, v in enumerate(values)]
+    return [
+        (type(v), v) if type(v) in _INTERCHANGEABLE_TYPES else row for row, v in enumerate(values)
+    ]
 
 
 def record_predicate_error(context: Context, error: GraphError) -> None:
@@ -155,11 +165,13 @@ class _FallibleExpression:
         """Return the values of the rows that succeed, and the mask of those that fail."""
         if isinstance(whole := self._attempt(chunk, context), Vector):
             return [(np.arange(chunk.length), whole)], np.zeros(chunk.length, np.bool_)
+        # Try each group of rows with equal operand types, and split a group that fails. A type
+        # error that follows from the types alone fails the whole group without splitting.
         pieces: _Pieces = []
         failed = np.ones(chunk.length, np.bool_)
         for types, group in self._by_operand_types(chunk, context).items():
             pending = [np.array(group)]
-            types_decide = self._types_decide(types)
+            types_decide = self._types_decide_error(types)
             while pending:
                 rows = pending.pop()
                 result = self._attempt(chunk.take(rows, len(rows)), context)
@@ -199,7 +211,7 @@ class _FallibleExpression:
             groups.setdefault(keys[row], []).append(row)
         return groups
 
-    def _types_decide(self, types: tuple[type, ...]) -> bool:
+    def _types_decide_error(self, types: tuple[type, ...]) -> bool:
         """Whether a type error for operands of these types is independent of their contents."""
         if not self._is_strict:
             return False

@@ -168,17 +168,17 @@ class MatchesLabelsNode(Compiled):
         subject = self.subject.evaluate(chunk, context)
         holds = np.zeros(len(subject), dtype=np.bool_)
         valid = np.zeros(len(subject), dtype=np.bool_)
-        for rows, entities in _entities(subject, context):
+        for rows, entities in _split_by_entity_kind(subject, context):
             part = chunk
             if rows is None:
                 rows = slice(None)  # type: ignore[assignment]
             elif self.names:
                 part = chunk.take(rows, len(rows))
-            holds[rows] = self._holds(self.test, entities, part, context)
+            holds[rows] = self._term_mask(self.test, entities, part, context)
             valid[rows] = True
         return Vector(Kind.BOOL, holds, None if valid.all() else valid)
 
-    def _holds(
+    def _term_mask(
         self, term: LabelTerm, entities: _EntityColumn, chunk: Chunk, context: Context
     ) -> BoolArray:
         """The mask of the ``entities`` that satisfy one term of the label expression."""
@@ -187,34 +187,35 @@ class MatchesLabelsNode(Compiled):
         if isinstance(term, AnyLabel):
             return entities.any()
         if isinstance(term, NotLabel):
-            return ~self._holds(term.operand, entities, chunk, context)
+            return ~self._term_mask(term.operand, entities, chunk, context)
         if isinstance(term, DynamicLabels):
-            return self._named(term, entities, chunk, context)
+            return self._dynamic_mask(term, entities, chunk, context)
         assert isinstance(term, LabelJunction)
-        found = self._holds(term.terms[0], entities, chunk, context)
+        mask = self._term_mask(term.terms[0], entities, chunk, context)
         for number, each in enumerate(term.terms[1:]):
             if number % _NAMES_AT_ONCE == _NAMES_AT_ONCE - 1:
                 context.deadline_check()
-            more = self._holds(each, entities, chunk, context)
-            found = found & more if term.operator == "&" else found | more
-        return found
+            term_mask = self._term_mask(each, entities, chunk, context)
+            mask = mask & term_mask if term.operator == "&" else mask | term_mask
+        return mask
 
-    def _named(
+    def _dynamic_mask(
         self, term: DynamicLabels, entities: _EntityColumn, chunk: Chunk, context: Context
     ) -> BoolArray:
         """The mask of the ``entities`` that have the labels or types which ``$(...)`` names."""
         values = boxed(self.names[term].operand(chunk, context))
+        # Three cases: the same names for all rows, one name for each row, or lists of names.
         if len(values) == 1:
             names = given_names(values[0])
             return _has_names(entities, names, term.every, chunk.length, context)
         if all(type(value) is str and value for value in values):
             return entities.has_each(values)
-        found = np.zeros(chunk.length, dtype=np.bool_)
+        mask = np.zeros(chunk.length, dtype=np.bool_)
         for names, rows in rows_by_names(paced(values, context)).items():
             context.deadline_check()
             some = entities.take(rows)
-            found[rows] = _has_names(some, names, term.every, len(rows), context)
-        return found
+            mask[rows] = _has_names(some, names, term.every, len(rows), context)
+        return mask
 
 
 def _has_names(
@@ -224,15 +225,17 @@ def _has_names(
     known = [name for name in names if entities.known(name)]
     if every and len(known) < len(names):
         return np.zeros(length, dtype=np.bool_)
-    found = np.full(length, every, dtype=np.bool_)
+    mask = np.full(length, every, dtype=np.bool_)
     for number, name in enumerate(known):
         if number % _NAMES_AT_ONCE == _NAMES_AT_ONCE - 1:
             context.deadline_check()
-        found = found & entities.has(name) if every else found | entities.has(name)
-    return found
+        mask = mask & entities.has(name) if every else mask | entities.has(name)
+    return mask
 
 
-def _entities(vector: Vector, context: Context) -> Iterator[tuple[IntArray | None, _EntityColumn]]:
+def _split_by_entity_kind(
+    vector: Vector, context: Context
+) -> Iterator[tuple[IntArray | None, _EntityColumn]]:
     """Split a column into its nodes, its relationships and its virtual entities.
 
     Each group is yielded with its row numbers, or with None if it covers all rows.
@@ -250,12 +253,12 @@ def _entities(vector: Vector, context: Context) -> Iterator[tuple[IntArray | Non
             rows = np.flatnonzero(vector.valid)
             yield rows, stored(vector.kind, vector.data[rows])
         return
-    places: dict[type, list[int]] = {NodeRef: [], RelationshipRef: []}
+    rows_by_class: dict[type, list[int]] = {NodeRef: [], RelationshipRef: []}
     values = boxed(vector)
     virtual = {}
     for row, value in enumerate(values):
-        if type(value) in places:
-            places[type(value)].append(row)
+        if type(value) in rows_by_class:
+            rows_by_class[type(value)].append(row)
         elif isinstance(value, Node | Relationship):
             virtual[row] = value.labels if isinstance(value, Node) else (value.type,)
         elif value is not None:
@@ -264,8 +267,8 @@ def _entities(vector: Vector, context: Context) -> Iterator[tuple[IntArray | Non
                 f"{semantics.type_name(value)}."
             )
     for kind, cls in ((Kind.NODE, NodeRef), (Kind.RELATIONSHIP, RelationshipRef)):
-        if places[cls]:
-            ids = np.array([values[row].id for row in places[cls]], dtype=np.int64)
-            yield np.array(places[cls], dtype=np.int64), stored(kind, ids)
+        if rows_by_class[cls]:
+            ids = np.array([values[row].id for row in rows_by_class[cls]], dtype=np.int64)
+            yield np.array(rows_by_class[cls], dtype=np.int64), stored(kind, ids)
     if virtual:
         yield np.array(list(virtual), dtype=np.int64), _Virtual(list(virtual.values()))

@@ -73,7 +73,7 @@ def _used_columns(chunk: Chunk, names: frozenset[str], bound: str) -> dict[str, 
     }
 
 
-def _lists(source: Compiled, chunk: Chunk, context: Context) -> ListVector:
+def _evaluate_lists(source: Compiled, chunk: Chunk, context: Context) -> ListVector:
     """Evaluate the lists to iterate over. A value that is not a list counts as ``[value]``."""
     values = source.operand(chunk, context)
     if len(values) == chunk.length:
@@ -81,7 +81,7 @@ def _lists(source: Compiled, chunk: Chunk, context: Context) -> ListVector:
     return flattened(as_lists(values)).take(np.zeros(chunk.length, np.int64))
 
 
-def _pieces(
+def _element_batches(
     chunk: Chunk,
     lists: ListVector,
     names: frozenset[str],
@@ -114,13 +114,13 @@ def _builds_nothing(body: Compiled | None) -> bool:
     return body is None or isinstance(body, VariableNode)
 
 
-def _made_bytes(vector: Vector) -> int:
+def _owned_bytes(vector: Vector) -> int:
     """Estimate a vector's own memory, without what it shares with the values it was made from."""
     if isinstance(vector, StructVector):
-        return sum(map(_made_bytes, vector.fields))
+        return sum(map(_owned_bytes, vector.fields))
     if isinstance(vector, ListVector) and isinstance(table := vector.table, FlatLists):
         is_own = len(table.sizes) == len(vector)
-        return 32 * len(vector) + (_made_bytes(table.elements) if is_own else 0)
+        return 32 * len(vector) + (_owned_bytes(table.elements) if is_own else 0)
     if isinstance(vector, TemporalVector):
         return vector.cells.nbytes
     if isinstance(vector, ArrowTexts):
@@ -177,7 +177,7 @@ class OncePerList(Compiled):
         columns = [chunk.columns[name] for name in self.names] if length >= NESTED_ROWS_MIN else []
         if any(map(_has_shared_lists, columns)):
             grouper = Grouper(len(columns), keeps_keys=False)
-            groups, count = grouper.assign(list(map(_identities, columns)), length)
+            groups, count = grouper.assign(list(map(_identity_keys, columns)), length)
             if 2 * count <= length:
                 firsts = narrow(chunk, self.names).take(first_rows(groups, 0, count), count)
                 return self.inner.evaluate(firsts, context).take(groups)
@@ -191,10 +191,11 @@ def _has_shared_lists(vector: Vector) -> bool:
         return type(first) is list and len(first) >= _SHARED_SIZE_MIN and first is vector.data[1]
     if not isinstance(vector, ListVector) or vector.sizes.sum() < _SHARED_SIZE_MIN * len(vector):
         return False
+    # ``numbers`` says which stored list each row has. If they only ascend, none repeats.
     return bool((vector.numbers[1:] <= vector.numbers[:-1]).any())
 
 
-def _identities(vector: Vector) -> Vector:
+def _identity_keys(vector: Vector) -> Vector:
     """Grouping keys that are equal only for indistinguishable values. Even 0.0 and -0.0 differ."""
     if isinstance(vector, ListVector):
         return Vector(Kind.INT, vector.numbers, vector.present)
@@ -221,12 +222,16 @@ class ComprehensionNode(Compiled):
         self.constant = False
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
-        lists = _lists(self.source, chunk, context)
+        lists = _evaluate_lists(self.source, chunk, context)
         results: list[Vector] = []
+        # ``results`` has the elements of all result lists, and ``counts`` the length of each row's
+        # list.
         counts = np.zeros(len(lists), dtype=np.int64)
-        made_bytes = 0
+        result_bytes = 0
         bodies = self.predicate, self.projection
-        for rows, piece in _pieces(chunk, lists, self.names, self.variable, context, bodies):
+        for rows, piece in _element_batches(
+            chunk, lists, self.names, self.variable, context, bodies
+        ):
             if self.predicate is not None:
                 kept = true_rows(self.predicate.evaluate(piece, context)).nonzero()[0]
                 if not len(kept):
@@ -238,9 +243,11 @@ class ComprehensionNode(Compiled):
                 results.append(piece.columns[self.variable])
             else:
                 results.append(self.projection.evaluate(piece, context))
-            made_bytes += _made_bytes(results[-1])
-            context.budget.expect(made_bytes)
+            result_bytes += _owned_bytes(results[-1])
+            context.budget.expect(result_bytes)
             np.add.at(counts, rows, 1)
+        # A large result is counted in the memory budget. One short list becomes a plain Python
+        # list.
         elements = concat_values(results)
         if len(elements) > CHUNK_ROWS:
             context.budget.lend(8 * len(elements))
@@ -267,13 +274,13 @@ class QuantifierNode(Compiled):
         self.constant = False
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
-        lists = _lists(self.source, chunk, context)
+        lists = _evaluate_lists(self.source, chunk, context)
         name = self.quantifier
         is_many = len(lists) >= NESTED_ROWS_MIN
         if self.lookup and is_many and lists.sizes.all() and _has_shared_lists(lists):
             return self.lookup.evaluate(chunk, context)
         trues, nulls = np.zeros((2, len(lists)), dtype=np.int64)
-        for rows, piece in _pieces(
+        for rows, piece in _element_batches(
             chunk, lists, self.names, self.variable, context, [self.predicate]
         ):
             true, valid = as_bools(self.predicate.evaluate(piece, context))
@@ -320,18 +327,21 @@ class ReduceNode(Compiled):
     def __post_init__(self) -> None:
         super().__post_init__()
         if self.is_linear and not self.body.volatile:
-            self.terms = _terms(self.body, self.accumulator)
+            self.terms = _signed_terms(self.body, self.accumulator)
         self.constant = False
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
-        lists = _lists(self.source, chunk, context)
+        lists = _evaluate_lists(self.source, chunk, context)
         lent_before = context.budget.lent_bytes
         accumulators = with_nulls(self.initial.evaluate(chunk, context), lists.present)
         # A sum or a concatenation over longer lists needs no step for each position.
         is_long = lists.sizes.max(initial=0) > 4
-        if is_long and (sums := self._summed(chunk, lists, accumulators, context)) is not None:
+        if is_long and (sums := self._as_sum(chunk, lists, accumulators, context)) is not None:
             return sums
-        if is_long and (joined := self._joined(chunk, lists, accumulators, context)) is not None:
+        if (
+            is_long
+            and (joined := self._as_concatenation(chunk, lists, accumulators, context)) is not None
+        ):
             return joined
         outer_columns = _used_columns(chunk, self.names, self.variable)
         rows = np.arange(chunk.length)
@@ -369,26 +379,34 @@ class ReduceNode(Compiled):
                 accumulators = self._step(Chunk(columns, count), position, lent_before, context)
         return finished[0][1] if len(finished) == 1 else scatter(finished, chunk.length)
 
-    def _step(self, step: Chunk, position: int, begun: int, context: Context) -> Vector:
+    def _step(self, step: Chunk, position: int, lent_at_start: int, context: Context) -> Vector:
         """Compute the next values of the accumulator, and release the memory of the old values.
 
-        ``begun`` is the budget's ``lent_bytes`` at the start of the reduction.
+        ``lent_at_start`` is the budget's ``lent_bytes`` at the start of the reduction.
         """
         budget = context.budget
         lent = budget.lent_bytes
-        totals = tightened(self.body.evaluate(step, context))
+        accumulators = tightened(self.body.evaluate(step, context))
         if budget.lent_bytes > lent:
+            # The body made a large value. Release the old accumulator's memory, but leave enough
+            # counted for the new one.
             old_bytes = large_vector_bytes(step.columns[self.accumulator])
             budget.spent(
-                max(min(old_bytes, budget.lent_bytes - begun - large_vector_bytes(totals)), 0)
+                max(
+                    min(
+                        old_bytes,
+                        budget.lent_bytes - lent_at_start - large_vector_bytes(accumulators),
+                    ),
+                    0,
+                )
             )
             context.deadline_check()
         if position % 64 == 0 or step.length > 64:
             context.deadline_check()
-            budget.expect(_made_bytes(totals) - (budget.lent_bytes - begun))
-        return totals
+            budget.expect(_owned_bytes(accumulators) - (budget.lent_bytes - lent_at_start))
+        return accumulators
 
-    def _joined(
+    def _as_concatenation(
         self, chunk: Chunk, lists: ListVector, initial: Vector, context: Context
     ) -> Vector | None:
         """Evaluate ``reduce(acc = [], x IN list | acc + term)`` as a single concatenation.
@@ -398,12 +416,15 @@ class ReduceNode(Compiled):
         body = self.body
         if not isinstance(body, ArithmeticNode) or self.terms != [(1, body.right)]:
             return None
+        # Every initial value must be an empty list.
         if initial.typed or any(type(each) is not list or each for each in boxed(initial)):
             return None
         parts = []
         counts = np.zeros(len(lists), np.int64)
         total = 0
-        for rows, piece in _pieces(chunk, lists, self.names, self.variable, context, [body]):
+        for rows, piece in _element_batches(
+            chunk, lists, self.names, self.variable, context, [body]
+        ):
             term = body.right.evaluate(piece, context)
             is_plain = term.kind is not Kind.OBJECT or isinstance(term, ListVector | TupleVector)
             if term.null_mask().any() or not (is_plain or {*map(type, term.data)} == {list}):
@@ -416,7 +437,7 @@ class ReduceNode(Compiled):
             np.add.at(counts, rows, added.sizes)
         return counted_lists(ListVector.of_elements(counts, concat_values(parts)), context)
 
-    def _summed(
+    def _as_sum(
         self, chunk: Chunk, lists: ListVector, initial: Vector, context: Context
     ) -> Vector | None:
         """Evaluate a ``reduce`` that only adds and subtracts terms, as a vectorized sum.
@@ -427,13 +448,17 @@ class ReduceNode(Compiled):
             return None
         sums = None
         valid = ~initial.null_mask()
+        # ``sum_bound`` is an upper limit on the magnitude of any partial sum of integers.
         sum_bound = float(np.abs(initial.data * 1.0).max())
         bodies = [term for _, term in self.terms]
-        for rows, piece in _pieces(chunk, lists, self.names, self.variable, context, bodies):
+        for rows, piece in _element_batches(
+            chunk, lists, self.names, self.variable, context, bodies
+        ):
             terms = [body.evaluate(piece, context) for body in bodies]
             kind = terms[0].kind
             if kind not in (Kind.INT, Kind.FLOAT) or any(term.kind is not kind for term in terms):
                 return None
+            # The sum is a FLOAT if the terms or the initial values are.
             kind = max(kind, initial.kind)
             sums = sums or Vector.of(kind, initial.data.copy())
             if kind is Kind.INT:
@@ -474,7 +499,7 @@ def _add_terms(sums: Vector, rows: IntArray, signs: list[int], terms: list[Vecto
         np.add.at(sums.data, rows.repeat(len(terms)), added.ravel())
 
 
-def _terms(body: Compiled, accumulator: str) -> list[tuple[int, Compiled]] | None:
+def _signed_terms(body: Compiled, accumulator: str) -> list[tuple[int, Compiled]] | None:
     """Split a ``reduce`` body such as ``accumulator + a - b`` into ``[(1, a), (-1, b)]``.
 
     Returns None if the body has any other form.
@@ -483,7 +508,7 @@ def _terms(body: Compiled, accumulator: str) -> list[tuple[int, Compiled]] | Non
         return []
     if not isinstance(body, ArithmeticNode) or body.operator not in ("+", "-"):
         return None
-    if (before := _terms(body.left, accumulator)) is not None:
+    if (before := _signed_terms(body.left, accumulator)) is not None:
         return [*before, (1 if body.operator == "+" else -1, body.right)]
-    before = _terms(body.right, accumulator) if body.operator == "+" else None
+    before = _signed_terms(body.right, accumulator) if body.operator == "+" else None
     return None if before is None else [*before, (1, body.left)]

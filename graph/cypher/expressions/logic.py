@@ -3,6 +3,11 @@
 AND and OR evaluate an operand only for the rows that the operands before it have not decided;
 CASE evaluates a branch only for the rows that take it. So ``x <> 0 AND 10 / x > 1`` and ``CASE
 WHEN x = 0 THEN 0 ELSE 1 / x END`` do not fail on zeros, whatever else is in the chunk.
+
+A *chunk* is a batch of rows, and a *vector* is one of its columns, whose ``valid`` mask is false in
+null rows. In the loops below, ``rows`` are the numbers of the rows that are still undecided, and
+``part`` is the chunk of those rows. ``narrow`` drops all columns but ``names``, the variables that
+the expression reads. ``scatter`` merges results for different rows into one vector.
 """
 
 from collections.abc import Sequence
@@ -145,6 +150,7 @@ class ChainNode(Compiled):
                 part = part.take(is_not_false, len(rows))
                 right = right.take(is_not_false)
             left = right
+        # A row is null if a comparison gave null and none gave false.
         return Vector(Kind.BOOL, result, ~unknown | ~result if unknown.any() else None)
 
 

@@ -4,6 +4,10 @@ IN has three results. It is true if an element equals the value. Otherwise it is
 comparison gave null, as in ``1 IN [2, null]`` or ``null IN [2]``, and false if none did. For an
 empty list it is always false. ``is_member`` is the plain definition, and all other code here gives
 the same result faster.
+
+``MembershipNode.evaluate`` chooses the method for each *chunk*, a batch of rows. A *group key* is a
+hashable form of a value. A *code* is a string's number in the dictionary of a stored column
+(``texts.py``). ``context.cache`` keeps hash sets for the later chunks of a run.
 """
 
 from collections.abc import Callable, Sequence
@@ -32,7 +36,7 @@ from rayft.graph.values.text_vector import CODED_ROWS_MIN
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 # Values of these types serve directly as hash keys, without ``semantics.group_key``.
-_OWN_KEYS = frozenset((int, str, NodeRef, RelationshipRef))
+_DIRECT_KEY_TYPES = frozenset((int, str, NodeRef, RelationshipRef))
 # Up to this many members, comparing a column with each is faster than a lookup.
 _COMPARED_MEMBERS_MAX = 24  # tuning only; tests vary it from 0 to 4
 
@@ -58,7 +62,7 @@ class MemberSet:
         self.null = False
         self._integers: IntArray | None = None
         for item in items:
-            if type(item) in _OWN_KEYS:
+            if type(item) in _DIRECT_KEY_TYPES:
                 self.keys.add(item)
             elif item is None:
                 self.null = True
@@ -81,7 +85,7 @@ class MemberSet:
 
     def contains(self, value: Any) -> bool | None:
         """Evaluate ``value IN`` the list. None stands for null."""
-        if type(value) in _OWN_KEYS:
+        if type(value) in _DIRECT_KEY_TYPES:
             return True if value in self.keys else None if self.null else False
         if value is None:
             return None if self.size else False
@@ -129,7 +133,7 @@ class MembershipNode(BinaryNode):
             lists = boxed(self.right.evaluate(chunk, context), length)
             if all(items not in (None, [], ()) for items in lists):
                 raise
-            return self._where_needed(chunk, lists, context)
+            return self._for_nonempty_lists(chunk, lists, context)
         right = self.right.operand(chunk, context)
         is_constant_list = self.right.constant
         # For integers and strings, a lookup in a constant list by value or code is faster.
@@ -145,11 +149,11 @@ class MembershipNode(BinaryNode):
                 members = MemberSet(semantics.as_list(items), context.deadline_check)
                 context.cache[(self, "members")] = right, members
             found = self._by_codes(left, members, context)
-            return self._constant(left, members, length, context) if found is None else found
+            return self._by_hash_lookup(left, members, length, context) if found is None else found
         lists = boxed(right, length)
         return bool_vector(self._are_members(boxed(left, length), lists, context))
 
-    def _where_needed(self, chunk: Chunk, lists: list[Any], context: Context) -> Vector:
+    def _for_nonempty_lists(self, chunk: Chunk, lists: list[Any], context: Context) -> Vector:
         """Evaluate IN only for rows with a non-empty list, so that other rows cannot fail."""
         found: list[bool | None] = [None if items is None else False for items in lists]
         rows = [row for row, items in enumerate(lists) if items not in (None, [], ())]
@@ -189,7 +193,7 @@ class MembershipNode(BinaryNode):
                 return for_each_text(
                     self,
                     left,
-                    lambda some: self._constant(some, members, len(some), context),
+                    lambda some: self._by_hash_lookup(some, members, len(some), context),
                     context,
                 )
             found = _among(left.codes, codes)
@@ -202,11 +206,14 @@ class MembershipNode(BinaryNode):
             found = tested.data & valid
         else:
             return None
+        # If the list has a null, a value that is not found gives null instead of false.
         if members.null:
             valid &= found
         return Vector(Kind.BOOL, found, None if valid.all() or not members.size else valid)
 
-    def _constant(self, left: Vector, members: MemberSet, length: int, context: Context) -> Vector:
+    def _by_hash_lookup(
+        self, left: Vector, members: MemberSet, length: int, context: Context
+    ) -> Vector:
         """Evaluate IN for a constant list, by looking up each value of ``left`` in ``members``."""
         if left.kind is Kind.INT or left.kind is Kind.STRING:
             keys = members.keys  # ints and strings are their own keys

@@ -6,8 +6,8 @@ Other lists are hashed once, as pairs of (list number, element), and each row lo
 maps that contain null or NaN are evaluated row by row.
 
 A ``ListVector`` stores its lists in a *table*, and each row holds the *number* of its list in that
-table. So many rows can share one list. ``members_by_columns`` chooses between ``_compared`` and an
-``_ElementIndex``, which is cached for the later chunks of the run.
+table. So many rows can share one list. ``members_by_columns`` chooses between ``_by_comparison``
+and an ``_ElementIndex``, which is cached for the later chunks of the run.
 """
 
 import itertools
@@ -39,7 +39,7 @@ _COMPARED_PER_ROW = 6  # tuning only; tests vary it from 0 to 4
 _PAIR_BYTES = 40
 # A lookup adds its pair to the index even if the pair is not a member. The index is rebuilt once
 # these non-members outnumber the members by this margin.
-_STRANGERS_MAX = 1 << 17  # tuning only; tests vary it from 0 to 16
+_NON_MEMBERS_MAX = 1 << 17  # tuning only; tests vary it from 0 to 16
 
 
 def members_by_columns(
@@ -56,23 +56,23 @@ def members_by_columns(
     if isinstance(right, TupleVector) and len(right) == length:
         fields = [compare_vectors("=", left, field, length, context) for field in right.fields]
         return with_nulls(junction(fields, conjunction=False), right.present)
-    lists = _lists(node, right, length, context)
-    total = int(lists.sizes.sum())
+    lists = _as_list_vector(node, right, length, context)
+    element_count = int(lists.sizes.sum())
     index = context.cache.get((node, _ElementIndex))
-    if total <= _COMPARED_PER_ROW * length:
-        return _compared(left, lists, context)
+    if element_count <= _COMPARED_PER_ROW * length:
+        return _by_comparison(left, lists, context)
     if index is None or index.table is not lists.table or index.is_full:
         index = context.cache[node, _ElementIndex] = _ElementIndex(lists.table)
     if (found := index.find_entities(left, lists, context)) is not None:
         return repeat(found, length)
     # Keep comparing until that has cost as much as building the index is expected to.
-    index.credit -= total
-    if index.credit >= 0:
-        return _compared(left, lists, context)
+    index.comparisons_left -= element_count
+    if index.comparisons_left >= 0:
+        return _by_comparison(left, lists, context)
     return index.find(repeat(left, length), lists, context)
 
 
-def _lists(node: Compiled, right: Vector, length: int, context: Context) -> ListVector:
+def _as_list_vector(node: Compiled, right: Vector, length: int, context: Context) -> ListVector:
     """Convert the right operand to a ``ListVector`` with one list for each row.
 
     If the previous chunk had the same list objects, their table is reused, and so is its index.
@@ -80,15 +80,15 @@ def _lists(node: Compiled, right: Vector, length: int, context: Context) -> List
     if type(right) is not Vector or right.kind is not Kind.OBJECT:
         return as_lists(repeat(right, length))
     values, places = distinct_objects(right.data)
-    cached_values, lists = context.cache.get((node, _lists), ((), None))
+    cached_values, lists = context.cache.get((node, _as_list_vector), ((), None))
     if len(cached_values) != len(values) or not all(map(is_, cached_values, values)):
         lists = as_lists(Vector(Kind.OBJECT, values))
         lists = flattened(lists) if 2 * len(values) <= length else lists
-        context.cache[node, _lists] = values, lists
+        context.cache[node, _as_list_vector] = values, lists
     return as_lists(repeat(lists.take(places), length))
 
 
-def _compared(left: Vector, lists: ListVector, context: Context) -> Vector:
+def _by_comparison(left: Vector, lists: ListVector, context: Context) -> Vector:
     """Evaluate IN by comparing each row's value with every element of its list."""
     found = np.zeros(len(lists), np.bool_)
     unknown = lists.null_mask()
@@ -139,31 +139,32 @@ class _ElementIndex:
         "_filter",
         "_grouper",
         "_has_null",
-        "_is_entered",
+        "_is_indexed",
         "_is_member",
         "_is_usable",
         "_may_be_entities",
-        "_members",
-        "credit",
+        "_member_count",
+        "comparisons_left",
         "table",
     )
 
     def __init__(self, table: ListTable) -> None:
         self.table = table
         self._grouper = Grouper(2, keeps_keys=False)
-        self._is_entered, self._has_null = np.zeros((2, len(table.sizes)), np.bool_)  # per list
+        self._is_indexed, self._has_null = np.zeros((2, len(table.sizes)), np.bool_)  # per list
         self._is_member = np.zeros(0, np.bool_)  # one flag per (list number, value) pair
         self._is_usable = True
-        self._members = 0
+        self._member_count = 0
         self._entities: _EntityMask | None = None
         self._may_be_entities = np.count_nonzero(table.sizes) == 1
         self._filter: BloomFilter | None = None  # created when the first list is added
         # The number of elements to compare directly before indexing any, since indexing costs more.
-        self.credit = 2 * int(table.sizes.sum())
+        self.comparisons_left = 2 * int(table.sizes.sum())
 
     @property
     def is_full(self) -> bool:
-        return self._grouper.group_count > 2 * self._members + _STRANGERS_MAX
+        """Whether lookups have added so many non-members that the index should be rebuilt."""
+        return self._grouper.group_count > 2 * self._member_count + _NON_MEMBERS_MAX
 
     def find_entities(self, values: Vector, lists: ListVector, context: Context) -> Vector | None:
         """Like ``find``, but with a bitmap of ids.
@@ -185,8 +186,8 @@ class _ElementIndex:
         """Evaluate IN for each row by a lookup; None if values or elements cannot be hashed."""
         if not self._is_usable or not _is_hashable(values):
             return None
-        missing = lists.numbers[~self._is_entered.take(lists.numbers)]
-        if len(missing) and not self._enter(distinct_codes(missing)[0], values, context):
+        missing = lists.numbers[~self._is_indexed.take(lists.numbers)]
+        if len(missing) and not self._index_lists(distinct_codes(missing)[0], values, context):
             self._is_usable = False
             return None
         found = np.zeros(len(lists), np.bool_)
@@ -196,16 +197,18 @@ class _ElementIndex:
             found[rows] = self._is_member.take(groups) & ~nulls.take(rows)
         if values.kind is Kind.FLOAT:
             found &= ~np.isnan(values.data)
+        # The result is null for a null value with a non-empty list, for a value that is missing
+        # from a list with a null, and for a null list.
         unknown = (nulls & (lists.sizes > 0)) | (self._has_null.take(lists.numbers) & ~found)
         unknown |= lists.null_mask()
         return Vector(Kind.BOOL, found, ~unknown if unknown.any() else None)
 
-    def _enter(self, numbers: IntArray, model: Vector, context: Context) -> bool:
+    def _index_lists(self, numbers: IntArray, model: Vector, context: Context) -> bool:
         """Add the elements of the lists ``numbers`` to the index; False if they are unhashable."""
         for rows, elements in ListVector(numbers, self.table).pieces(itertools.repeat(CHUNK_ROWS)):
             context.deadline_check()
-            self._members += len(rows)
-            context.budget.expect(_PAIR_BYTES * self._members)
+            self._member_count += len(rows)
+            context.budget.expect(_PAIR_BYTES * self._member_count)
             if type(elements) is Vector and elements.kind is Kind.OBJECT:
                 elements = model.adopted(elements) or elements
             if not _is_hashable(elements):
@@ -215,7 +218,7 @@ class _ElementIndex:
             self._filter.add(owners, elements)
             groups = self._groups(owners, elements)
             self._is_member[groups] = self._has_null[owners[elements.null_mask()]] = True
-        self._is_entered[numbers] = True
+        self._is_indexed[numbers] = True
         return True
 
     def _groups(self, numbers: IntArray, values: Vector) -> IntArray:

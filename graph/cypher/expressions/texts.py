@@ -36,17 +36,17 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 Operation = Callable[[Vector], Vector]
 
-# An operation caches its results for later chunks. That cache holds at most ``_KEPT_MAX`` results,
-# whose strings have at most ``_KEPT_CHARS_MAX`` characters in total.
-_KEPT_MAX = 32_768  # tuning only; tests vary it from 0 to 16
-_KEPT_CHARS_MAX = 1 << 20  # tuning only; tests vary it from 0 to 64
-# ``_KEPT_BYTES`` is the typical size of one operation's cache. ``_HELD_BYTES_MAX`` limits all
+# An operation caches its results for later chunks. These are the limits on the number of those
+# results, and on the total length of their strings.
+_CACHED_RESULTS_MAX = 32_768  # tuning only; tests vary it from 0 to 16
+_CACHED_CHARS_MAX = 1 << 20  # tuning only; tests vary it from 0 to 64
+# ``_CACHE_BYTES`` is the typical size of one operation's cache. ``_HELD_BYTES_MAX`` limits all
 # caches and code tables of a run. A code table is an array with one entry for each dictionary code.
-_KEPT_BYTES = 2 << 20
+_CACHE_BYTES = 2 << 20
 _HELD_BYTES_MAX = 128 << 20
 _CODE_BYTES = 128  # the typical size of one result
 # The maximum number of entries in a code table, per row of the chunk.
-_PLACES_PER_ROW = 4_096
+_TABLE_ENTRIES_PER_ROW = 4_096
 # An operation builds no code table until it has seen this many rows, unless the rows far
 # outnumber the column's distinct strings.
 _FIRST_ROWS = 4_096  # tuning only; tests vary it from 0 to 16
@@ -100,7 +100,9 @@ def searched(
     search: TextSearch | None = context.cache.get((node, TextSearch))
     if search is None or search.dictionary != dictionary:
         size_bytes = dictionary.code_count
-        if _is_small(node, vector, context) or not _may_hold(node, vector, size_bytes, context):
+        if _count_rows_and_test_if_few(node, vector, context) or not _reserve_table(
+            node, vector, size_bytes, context
+        ):
             return None
         search = context.cache[node, TextSearch] = TextSearch(dictionary, operator, text)
     return unless_null(search.holds(vector.codes, context.deadline_check), vector)
@@ -127,14 +129,16 @@ def for_each_text(
 ) -> Vector:
     """Apply an operation once per distinct string. Its result must depend only on that string."""
     if context.may_hold_entities(node.parameters):
-        return _once_each(vector, operation)
-    cached_results: _Results | None = context.cache.get((node, _Results))
+        return _once_per_distinct(vector, operation)
+    cached_results: _ResultCache | None = context.cache.get((node, _ResultCache))
     if cached_results is None or cached_results.dictionary != vector.dictionary:
-        if _is_small(node, vector, context):
+        if _count_rows_and_test_if_few(node, vector, context):
             return operation(Vector(Kind.STRING, vector.data))
-        if not _may_hold(node, vector, 4 * vector.dictionary.code_count + _KEPT_BYTES, context):
-            return _once_each(vector, operation)
-        cached_results = context.cache[node, _Results] = _Results(vector.dictionary)
+        if not _reserve_table(
+            node, vector, 4 * vector.dictionary.code_count + _CACHE_BYTES, context
+        ):
+            return _once_per_distinct(vector, operation)
+        cached_results = context.cache[node, _ResultCache] = _ResultCache(vector.dictionary)
     return cached_results.of(vector, operation)
 
 
@@ -161,7 +165,9 @@ def for_dictionaries[Table](
     count = sum(sizes.values())
     if table is None and rows >= _ROWS_PER_CODE * count and 0 < count <= _WHOLE_CODES_MAX:
         room = min(_HELD_BYTES_MAX, context.budget.left_bytes)
-        texts = _may_hold(node, coded[0], _CODE_BYTES * count, context, room) and _all_texts(sizes)
+        texts = _reserve_table(node, coded[0], _CODE_BYTES * count, context, room) and _all_texts(
+            sizes
+        )
         # False records a failed attempt, so that it is not repeated. None means not tried yet.
         table = (texts and kernel(texts)) or False
     context.cache[node, for_dictionaries] = list(sizes.items()), rows, table
@@ -187,13 +193,15 @@ def _all_texts(sizes: dict[Dictionary, int]) -> Vector | None:
     return None
 
 
-def _is_small(node: Compiled, vector: TextVector, context: Context) -> bool:
+def _count_rows_and_test_if_few(node: Compiled, vector: TextVector, context: Context) -> bool:
     """Count the rows that an operation has seen; return whether a cache is not yet worthwhile."""
-    rows = context.cache[node, _is_small] = context.cache.get((node, _is_small), 0) + len(vector)
+    rows = context.cache[node, _count_rows_and_test_if_few] = context.cache.get(
+        (node, _count_rows_and_test_if_few), 0
+    ) + len(vector)
     return bool(rows < min(_FIRST_ROWS, 4 * vector.dictionary.code_count))
 
 
-def _may_hold(
+def _reserve_table(
     node: Hashable,
     vector: TextVector,
     size_bytes: int,
@@ -204,8 +212,8 @@ def _may_hold(
 
     The reservation replaces any earlier one of the same operation.
     """
-    held: dict[Hashable, int] = context.cache.setdefault(_may_hold, {})
-    if vector.dictionary.code_count > _PLACES_PER_ROW * len(vector):
+    held: dict[Hashable, int] = context.cache.setdefault(_reserve_table, {})
+    if vector.dictionary.code_count > _TABLE_ENTRIES_PER_ROW * len(vector):
         return False
     if sum(held.values()) - held.get(node, 0) + size_bytes > room_bytes:
         return False
@@ -213,13 +221,13 @@ def _may_hold(
     return True
 
 
-def _once_each(vector: TextVector, operation: Operation) -> Vector:
+def _once_per_distinct(vector: TextVector, operation: Operation) -> Vector:
     """Apply an operation to the distinct strings of one chunk, without any cache."""
     codes, places = distinct_codes(vector.codes)
     return operation(vector.decoded(codes)).take(places)
 
 
-class _Results:
+class _ResultCache:
     """Caches an operation's results by string code while they are few, small and of one kind."""
 
     __slots__ = ("_chars", "_is_full", "_places", "_results", "_texts", "dictionary")
@@ -237,19 +245,20 @@ class _Results:
         """The operation's result for each row. Only strings that are not cached are computed."""
         codes = vector.codes
         if not self._is_full:
-            self._make_places()
+            self._grow_places()
             places = self._places.take(codes)
             if not places.all():
-                new, spread = distinct_codes(codes[places == 0])
-                results = operation(vector.decoded(new))
-                if not self._keep(new, results) and len(spread) == len(codes):
-                    return results.take(spread)
+                new_codes, new_places = distinct_codes(codes[places == 0])
+                results = operation(vector.decoded(new_codes))
+                # If the cache is full but all rows were new, ``results`` already covers them.
+                if not self._add_results(new_codes, results) and len(new_places) == len(codes):
+                    return results.take(new_places)
                 places = self._places.take(codes)
             if not self._is_full and self._results is not None:
                 return self._results.take(np.subtract(places, 1, dtype=np.int64))
-        return _once_each(vector, operation)
+        return _once_per_distinct(vector, operation)
 
-    def _make_places(self) -> None:
+    def _grow_places(self) -> None:
         """Grow ``_places``, so that it has an entry for every code of the dictionary."""
         count = self.dictionary.code_count
         if len(self._places) < count:
@@ -257,7 +266,7 @@ class _Results:
             places[: len(self._places)] = self._places
             self._places = places
 
-    def _keep(self, codes: IntArray, results: Vector) -> bool:
+    def _add_results(self, codes: IntArray, results: Vector) -> bool:
         """Cache the results for new codes. If they do not fit, stop caching and return False."""
         before = self._results
         count = len(codes) + (0 if before is None else len(before))
@@ -265,7 +274,7 @@ class _Results:
             self._chars += sum(map(len, filter(None, results.data.tolist())))
         is_small = results.kind is not Kind.OBJECT or isinstance(results, TemporalVector)
         fits = is_small and (before is None or before.kind is results.kind)
-        if not fits or count > _KEPT_MAX or self._chars > _KEPT_CHARS_MAX:
+        if not fits or count > _CACHED_RESULTS_MAX or self._chars > _CACHED_CHARS_MAX:
             self._is_full = True
             self._results = None
             return False
