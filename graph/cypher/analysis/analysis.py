@@ -157,6 +157,11 @@ class _Analysis(SubqueryAnalysis):
         return self.text.upper().rfind("UNION", 0, max(begin, 0))
 
     def query(self, query: s.Query, imported: Scope, place: QueryPosition) -> tuple[str, ...]:
+        """Check a query and the branches of its UNION, and return its column names.
+
+        ``imported`` are the outer variables that a subquery sees, and ``place`` says where the
+        query stands.
+        """
         self.place = place
         if len(set(query.union_all)) > 1:
             self.fail(
@@ -219,24 +224,24 @@ class _Analysis(SubqueryAnalysis):
             elif last_update is not None and isinstance(clause, _READING):
                 self.fail(
                     "InvalidClauseComposition",
-                    f"WITH is required between {_name(last_update)} and {_name(clause)}",
+                    f"WITH is required between {_keyword(last_update)} and {_keyword(clause)}",
                     clause.position,
                     diagnostics=gql.MISSING_WITH,
                 )
-        self._check_before_batches(clauses)
+        self._check_no_write_before_transactions(clauses)
         last = clauses[-1]
         called_alone = self.standalone and isinstance(last, s.CallProcedure)
         if not (concludes(last) or called_alone or self.place is QueryPosition.EXPRESSION):
             self.fail(
                 "InvalidClauseComposition",
-                f"Query cannot conclude with {_name(last)} (must be a RETURN clause, "
+                f"Query cannot conclude with {_keyword(last)} (must be a RETURN clause, "
                 "a FINISH clause, an updating clause, a subquery call without RETURN or a "
                 "procedure call on its own)",
                 last.position,
                 diagnostics=gql.INCOMPLETE_QUERY,
             )
 
-    def _check_before_batches(self, clauses: tuple[s.Clause, ...]) -> None:
+    def _check_no_write_before_transactions(self, clauses: tuple[s.Clause, ...]) -> None:
         """Refuse writes before CALL IN TRANSACTIONS, which the inner transactions could not see."""
         wrote = False
         for clause in clauses:
@@ -248,12 +253,14 @@ class _Analysis(SubqueryAnalysis):
                         clause.position,
                     )
             else:
-                wrote = wrote or self._updates(clause)
+                wrote = wrote or self._clause_writes(clause)
 
-    def _updates(self, clause: s.Clause) -> bool:
+    def _clause_writes(self, clause: s.Clause) -> bool:
         """Whether a clause writes, either itself or through a subquery or a procedure."""
         if isinstance(clause, s.CallSubquery):
-            return any(self._updates(each) for part in clause.query.parts for each in part.clauses)
+            return any(
+                self._clause_writes(each) for part in clause.query.parts for each in part.clauses
+            )
         if isinstance(clause, s.CallProcedure):
             signature = None if self.procedures is None else self.procedures.get(clause.name)
             return signature is not None and signature.writes
@@ -269,8 +276,8 @@ class _Analysis(SubqueryAnalysis):
     def _unwind(self, clause: s.Unwind) -> None:
         kind = self.kind_of(clause.source, self.scope)
         # A value that is not a list counts as a list with one element.
-        each = element(kind) if is_one_of(kind, frozenset({"list"})) else kind
-        self.bind(self.scope, clause.variable, each, clause.position)
+        element_kind = element(kind) if is_one_of(kind, frozenset({"list"})) else kind
+        self.bind(self.scope, clause.variable, element_kind, clause.position)
 
     def _with(self, clause: s.With) -> None:
         """Check a WITH. It replaces the scope, unless it is a ``WITH *`` that merges no rows."""
@@ -295,6 +302,7 @@ class _Analysis(SubqueryAnalysis):
                         "Expression in CALL { RETURN ... } must be aliased (use AS)",
                         item.position,
                     )
+        # In these subqueries, ``RETURN *`` leaves out the variables that were imported.
         star_skips_imports = self.place in (QueryPosition.CALL, QueryPosition.COLLECT)
         columns = self.projection(clause, self.scope, self.imported, star_skips_imports)
         self.scope = columns
@@ -319,6 +327,7 @@ class _Analysis(SubqueryAnalysis):
                 self.uses_gds = True
             elif signature.writes:
                 self.writes = True
+        # Bring the outputs into scope: those that YIELD names, or else all the default ones.
         outputs = dict(signature.outputs) if signature is not None else {}
         if signature is not None and clause.yields is None:
             outputs = {name: outputs[name] for name in outputs if name not in signature.on_request}
@@ -406,9 +415,11 @@ class _Analysis(SubqueryAnalysis):
                     clause.position,
                 )
             return
-        least = len(signature.required)
-        if not least <= len(kinds) <= len(inputs):
-            numbers = f"{least} to {len(inputs)}" if signature.optional else str(least)
+        required_count = len(signature.required)
+        if not required_count <= len(kinds) <= len(inputs):
+            numbers = (
+                f"{required_count} to {len(inputs)}" if signature.optional else str(required_count)
+            )
             self.fail(
                 "InvalidNumberOfArguments",
                 f"Procedure {clause.name} takes {numbers} argument(s), not {len(kinds)}",
@@ -455,43 +466,48 @@ class _Analysis(SubqueryAnalysis):
             self._set_item(item)
 
     def _set_item(self, item: syntax.SetItem) -> None:
+        """Check one item of SET: ``n.x = v``, ``n[key] = v``, a whole map, or labels."""
         if isinstance(item, (s.SetProperty, s.SetDynamicProperty)):
-            self._expect(self.kind_of(item.subject, self.scope), _ENTITY, item.subject.position)
+            self._expect_kind(
+                self.kind_of(item.subject, self.scope), _ENTITY, item.subject.position
+            )
             if isinstance(item, s.SetDynamicProperty):
-                self._key(item.key)
+                self._check_dynamic_key(item.key)
             self.kind_of(item.value, self.scope)
         elif isinstance(item, syntax.AddToMap):
-            self._expect(self.kind_of(item.subject, self.scope), _ENTITY, item.subject.position)
+            self._expect_kind(
+                self.kind_of(item.subject, self.scope), _ENTITY, item.subject.position
+            )
             if not is_one_of(self.kind_of(item.value, self.scope), _MAP):
                 self.fail("InvalidArgumentType", syntax.AddToMap.MISUSE, item.value.position)
         elif isinstance(item, s.SetProperties):
             subject = self.variable_kind(item.variable, item.position, self.scope)
-            self._expect(subject, _ENTITY, item.position)
+            self._expect_kind(subject, _ENTITY, item.position)
             kind = self.kind_of(item.value, self.scope)
-            self._expect(kind, _MAP if item.only_map else _SETTABLE, item.value.position)
+            self._expect_kind(kind, _MAP if item.only_map else _SETTABLE, item.value.position)
             if kind in _ENTITY and isinstance(item.value, s.Variable):
                 self.remark("entity", item.value.name, item.position)
         else:
-            self._labels(item)
+            self._check_label_item(item)
 
-    def _labels(self, item: s.SetLabels | s.RemoveLabels) -> None:
+    def _check_label_item(self, item: s.SetLabels | s.RemoveLabels) -> None:
         subject = self.variable_kind(item.variable, item.position, self.scope)
-        self._expect(subject, _NODE, item.position)
+        self._expect_kind(subject, _NODE, item.position)
         for names in item.dynamic:
             self.names_of_labels(names, self.scope)
 
-    def _key(self, key: syntax.Expression) -> None:
-        self._expect(self.kind_of(key, self.scope), _STRING, key.position)
+    def _check_dynamic_key(self, key: syntax.Expression) -> None:
+        self._expect_kind(self.kind_of(key, self.scope), _STRING, key.position)
 
     def _remove(self, clause: s.Remove) -> None:
         for item in clause.items:
             if isinstance(item, s.RemoveLabels):
-                self._labels(item)
+                self._check_label_item(item)
             else:
                 kind = self.kind_of(item.subject, self.scope)
-                self._expect(kind, _ENTITY, item.subject.position)
+                self._expect_kind(kind, _ENTITY, item.subject.position)
                 if isinstance(item, s.RemoveDynamicProperty):
-                    self._key(item.key)
+                    self._check_dynamic_key(item.key)
 
     def _delete(self, clause: s.Delete) -> None:
         for expression in clause.expressions:
@@ -502,14 +518,14 @@ class _Analysis(SubqueryAnalysis):
                     expression.position,
                 )
             kind = self._kind_of_entity(expression)
-            self._expect(kind, _DELETABLE, expression.position)
+            self._expect_kind(kind, _DELETABLE, expression.position)
 
     def _kind_of_entity(self, expression: syntax.Expression) -> str:
         """The kind of an expression to delete. A property can never hold an entity."""
         kind = self.kind_of(expression, self.scope)
         return STORED if self.is_stored(expression, self.scope) else kind
 
-    def _expect(self, kind: str, allowed: frozenset[str], position: int) -> None:
+    def _expect_kind(self, kind: str, allowed: frozenset[str], position: int) -> None:
         """Raise a type mismatch error unless a value of this kind may be one of ``allowed``."""
         if not is_one_of(kind, allowed):
             wanted = " or ".join(shown(each) for each in sorted(allowed))
@@ -538,7 +554,7 @@ class _Analysis(SubqueryAnalysis):
         return tuple(self.projection(s.Return(command.returns), self.scope, {}))
 
 
-def _name(clause: s.Clause) -> str:
+def _keyword(clause: s.Clause) -> str:
     if isinstance(clause, s.Match):
         return "OPTIONAL MATCH" if clause.optional else "MATCH"
     if isinstance(clause, (s.CallProcedure, s.CallSubquery)):

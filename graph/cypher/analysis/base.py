@@ -83,11 +83,11 @@ class Base:
         self.procedures = procedures
         self.literals = literals
         self.parameters: set[str] = set()
-        self.remarks: dict[tuple[str, str, int], Remark] = {}
+        self.remarks: dict[tuple[str, str, int], Remark] = {}  # by (kind, subject, position)
         self.dropped: set[str] = set()  # variables that a WITH has not passed on
         self.called: set[str] = set()  # the names of the called procedures
-        self.library_functions: set[str] = set()
-        self.uses_gds = False
+        self.library_functions: set[str] = set()  # such as ``apoc.text.join``
+        self.uses_gds = False  # whether the statement uses Graph Data Science
         self._entries_copied = 0
 
     def fail(
@@ -128,6 +128,7 @@ class Base:
 
     def remark_on_search(self, path: PathPattern) -> None:
         """Record a remark if a shortest-path pattern is unbounded, or is a single fixed hop."""
+        # ``hops`` is the (minimum, maximum) of ``*1..3``, or None for a plain relationship.
         step = path.singles[0] if path.shortest is not None and path.singles else None
         if step is not None and step.hops is None:
             self.remark("fixed", "", path.position)

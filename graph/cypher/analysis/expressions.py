@@ -10,6 +10,9 @@ misplaced (in WHERE, SET or the body of a comprehension), or nested in another a
 
 A *kind* is a static type, such as ``integer``. Its *family* ignores the element type of a list.
 ``_CHECKS`` selects the method for each class of expression.
+
+For example, ``1 + true`` is refused here. ``n.x + true`` passes, because a property has the kind
+``ANY``, for which ``is_one_of`` is always true. It can fail only at run time.
 """
 
 from abc import abstractmethod
@@ -45,19 +48,19 @@ from rayft.graph.supervision import EXPRESSION_WORK, count_work
 _BOOLEAN: Final = frozenset({"boolean"})
 _PREDICATES: Final = frozenset({"boolean", "list"})  # a non-empty list counts as true
 _LISTS: Final = frozenset({"list"})
-_NAMES: Final = frozenset({"list", "string"})
+_LABEL_NAME_KINDS: Final = frozenset({"list", "string"})
 _INDEX: Final = frozenset({"integer"})
 _TEMPORAL: Final = frozenset({"temporal"})
 _STRING: Final = frozenset({"string"})
 # The kinds that ``||`` concatenates.
-_JOINED: Final = frozenset({"list", "string"})
+_CONCATENABLE: Final = frozenset({"list", "string"})
 _NOT_INDEXABLE: Final = frozenset(
     {"boolean", "duration", "float", "integer", "path", "point", "string", "temporal"}
 )
 # The kinds that ``+`` refuses, apart from the exceptions in ``_check_sum``.
 _NOT_ADDED: Final = frozenset({"boolean", "map", "node", "relationship", "path", "point"})
 # The kinds in ``_NOT_ADDED`` that can still be concatenated with a string.
-_WITH_TEXT: Final = frozenset({"boolean", "point"})
+_ADDED_TO_STRINGS: Final = frozenset({"boolean", "point"})
 # The name of a property's kind in error messages.
 STORED: Final = "value of a property"
 # A function's argument that must have these kinds is refused with the GQLSTATUS of an operand.
@@ -66,14 +69,14 @@ _OPERAND_KINDS: Final = ({"boolean"}, {"list"}, {"node", "path", "relationship"}
 _NOT_STORED: Final = frozenset({"node", "path", "relationship"})
 _INSTANT: Final = frozenset({"temporal"})
 # Maps each multiplicative operator to the temporal kinds that it refuses.
-_TIMES: Final = {
+_REFUSED_TEMPORALS: Final = {
     **dict.fromkeys("*/", _INSTANT),
     **dict.fromkeys("%^", _INSTANT | {"duration"}),
 }
 _LOGICAL: Final = frozenset({"AND", "OR", "XOR"})
 _NUMBERS: Final = frozenset({"float", "integer"})
 # The kinds that cannot be added to a date or a time.
-_NOT_TO_DATES: Final = _NUMBERS | {"temporal"}
+_NOT_ADDED_TO_DATES: Final = _NUMBERS | {"temporal"}
 # Functions in other namespaces, such as ``apoc``, need the privilege EXECUTE FUNCTION.
 _CYPHER_NAMESPACES: Final = frozenset(
     {"date", "datetime", "duration", "localdatetime", "localtime", "time"}
@@ -82,9 +85,9 @@ _CYPHER_NAMESPACES: Final = frozenset(
 
 
 # The correct syntax of the functions that declare a variable, for the hint in an error message.
-_PREDICATE: Final = "variable IN list WHERE predicate"
-_WITH_VARIABLE: Final = {
-    **dict.fromkeys(("all", "any", "none", "single"), _PREDICATE),
+_QUANTIFIER_SYNTAX: Final = "variable IN list WHERE predicate"
+_SYNTAX_HINTS: Final = {
+    **dict.fromkeys(("all", "any", "none", "single"), _QUANTIFIER_SYNTAX),
     "reduce": "accumulator = initial, variable IN list | expression",
 }
 
@@ -244,12 +247,12 @@ class ExpressionAnalysis(Base):
     def names_of_labels(self, names: Expression, scope: Scope) -> None:
         """Check the expression of a dynamic label or type, ``$(...)``."""
         kind = self.kind_of(names, scope)
-        if not is_one_of(kind, _NAMES) or not is_one_of(element(kind), _STRING):
+        if not is_one_of(kind, _LABEL_NAME_KINDS) or not is_one_of(element(kind), _STRING):
             self.mismatch(names, kind, "String or List<String> for the name of a label or type")
 
     # ------------------------------------------------------------------ operators
 
-    def _boolean(self, expression: Expression, scope: Scope, what: str) -> None:
+    def _check_boolean(self, expression: Expression, scope: Scope, what: str) -> None:
         """Check an operand that must be a boolean. ``what`` names its operator for the message."""
         kind = self.kind_of(expression, scope, True)
         if not is_one_of(kind, _BOOLEAN):
@@ -257,7 +260,7 @@ class ExpressionAnalysis(Base):
 
     def _unary(self, expression: syntax.Unary, scope: Scope) -> list[str]:
         if expression.operator == "NOT":
-            self._boolean(expression.operand, scope, "NOT")
+            self._check_boolean(expression.operand, scope, "NOT")
             return []
         kind = self.kind_of(expression.operand, scope)
         if family(kind) in NOT_ARITHMETIC or kind == "temporal":
@@ -267,8 +270,8 @@ class ExpressionAnalysis(Base):
     def _binary(self, expression: syntax.Binary, scope: Scope) -> list[str]:
         operator = expression.operator
         if operator in _LOGICAL:
-            self._boolean(expression.left, scope, operator)
-            self._boolean(expression.right, scope, operator)
+            self._check_boolean(expression.left, scope, operator)
+            self._check_boolean(expression.right, scope, operator)
             return []
         left = self.kind_of(expression.left, scope)
         right = self.kind_of(expression.right, scope)
@@ -282,30 +285,29 @@ class ExpressionAnalysis(Base):
 
     def _check_operands(self, operator: str, *operands: tuple[Expression, str]) -> None:
         """Type-check arithmetic or a concatenation. Each operand is (expression, kind)."""
-        (_, left), (_, right) = operands
+        (_, left), (right_operand, right) = operands
         if operator == "+":
             if left != ANY and right != ANY:
                 self._check_sum(operands)
             return
         for operand, kind in operands:
-            if operator == "||" and not is_one_of(kind, _JOINED):
+            if operator == "||" and not is_one_of(kind, _CONCATENABLE):
                 self.wrong_operand(operand, kind, "String or List for ||")
-            if operator != "||" and family(kind) in NOT_ARITHMETIC | _TIMES.get(
+            if operator != "||" and family(kind) in NOT_ARITHMETIC | _REFUSED_TEMPORALS.get(
                 operator, frozenset()
             ):
                 self.wrong_operand(operand, kind, f"a number for {operator}")
-        # Each kind is allowed by itself. Refuse the invalid pairs, and blame the right operand,
-        # ``operands[1][0]``.
+        # Each kind is allowed by itself. Refuse the invalid pairs, and blame the right operand.
         if right == "duration" and (operator == "/" or (operator == "*" and left == right)):
-            self.wrong_operand(operands[1][0], right, f"a number for {operator}")
+            self.wrong_operand(right_operand, right, f"a number for {operator}")
         if operator == "-" and right == "temporal" and not is_one_of(left, _TEMPORAL):
-            self.wrong_operand(operands[1][0], right, "a number or Duration for -")
+            self.wrong_operand(right_operand, right, "a number or Duration for -")
         if operator == "-" and left == "temporal" and right in _NUMBERS:
-            self.mismatch(operands[1][0], right, "a Duration for -")
+            self.mismatch(right_operand, right, "a Duration for -")
         if operator == "-" and left in _NUMBERS and right == "duration":
-            self.wrong_operand(operands[1][0], right, "a number for -")
-        if operator == "||" and {family(left), family(right)} == _JOINED:
-            self.wrong_operand(operands[1][0], right, f"{family(left).capitalize()} for ||")
+            self.wrong_operand(right_operand, right, "a number for -")
+        if operator == "||" and {family(left), family(right)} == _CONCATENABLE:
+            self.wrong_operand(right_operand, right, f"{family(left).capitalize()} for ||")
 
     def _check_sum(self, operands: tuple[tuple[Expression, str], ...]) -> None:
         """Refuse a sum of incompatible kinds, such as ``1 + true``. A list accepts any kind."""
@@ -315,11 +317,11 @@ class ExpressionAnalysis(Base):
         if set(kinds) == {"map"}:
             return
         for (operand, kind), other in zip(operands, reversed(kinds), strict=True):
-            if other == "string" and kind in _WITH_TEXT:
+            if other == "string" and kind in _ADDED_TO_STRINGS:
                 continue
             if kind == "duration" and other in _NUMBERS:
                 self.wrong_operand(operand, kind, "a number for +")
-            if kind in _NOT_ADDED or (kind == "temporal" and other in _NOT_TO_DATES):
+            if kind in _NOT_ADDED or (kind == "temporal" and other in _NOT_ADDED_TO_DATES):
                 self.wrong_operand(operand, kind, "a number, String or List for +")
 
     def _arithmetic(self, expression: syntax.Arithmetic, scope: Scope) -> list[str]:
@@ -347,7 +349,7 @@ class ExpressionAnalysis(Base):
         kinds: list[str] = []
         for condition, value in expression.branches:
             if expression.subject is None or expression.tests:
-                self._boolean(condition, scope, "WHEN")
+                self._check_boolean(condition, scope, "WHEN")
             else:
                 self.kind_of(condition, scope)
             kinds.append(self.kind_of(value, scope))
@@ -402,10 +404,10 @@ class ExpressionAnalysis(Base):
         given_arguments = list(zip(expression.arguments, kinds, strict=True))
         for (argument, kind), allowed in zip(given_arguments, signature.arguments, strict=False):
             if allowed is not None and not is_one_of(kind, allowed):
-                self.mismatch(argument, kind, _asked(allowed))
+                self.mismatch(argument, kind, _describe_expected(allowed))
         for (argument, kind), allowed in zip(given_arguments, signature.elements, strict=False):
             if allowed is not None and not is_one_of(element(kind), allowed):
-                self.mismatch(argument, kind, f"List<{_asked(allowed)}>")
+                self.mismatch(argument, kind, f"List<{_describe_expected(allowed)}>")
         if signature.first is not None and kinds:
             # A function of an entity or a path, such as ``labels``, can never take a property.
             stored = signature.first <= _NOT_STORED and self.is_stored(
@@ -428,9 +430,11 @@ class ExpressionAnalysis(Base):
     def _check_arity(self, expression: syntax.FunctionCall) -> None:
         name = expression.name
         position = expression.position
-        counts = self.functions if isinstance(self.functions, Mapping) else arities(libraries=False)
-        if name in counts:
-            least, most = counts[name]
+        arity_by_name = (
+            self.functions if isinstance(self.functions, Mapping) else arities(libraries=False)
+        )
+        if name in arity_by_name:
+            least, most = arity_by_name[name]
             count = len(expression.arguments)
             if count < least or (most is not None and count > most):
                 wanted = str(least)
@@ -453,8 +457,8 @@ class ExpressionAnalysis(Base):
             )
             if name.startswith(GDS):
                 hint = missing_gds_name(name, self.functions)
-            if name in _WITH_VARIABLE:
-                hint = f": write {name}({_WITH_VARIABLE[name]})"
+            if name in _SYNTAX_HINTS:
+                hint = f": write {name}({_SYNTAX_HINTS[name]})"
             self.fail("UnknownFunction", f"Unknown function '{name}'{hint}", position)
         self._check_arity(expression)
         if expression.distinct:
@@ -485,13 +489,13 @@ class ExpressionAnalysis(Base):
         The variables are added to ``scope`` temporarily. Copying the scope for each of many small
         comprehensions would dominate the cost of the analysis.
         """
-        hidden = {name: scope[name] for name in names if name in scope}
+        shadowed = {name: scope[name] for name in names if name in scope}
         scope.update(names)
         self._body(predicate, scope, True)
         kind = self._body(body, scope)
         for name in names:
-            if name in hidden:
-                scope[name] = hidden[name]
+            if name in shadowed:
+                scope[name] = shadowed[name]
             else:
                 del scope[name]
         return kind
@@ -504,14 +508,14 @@ class ExpressionAnalysis(Base):
         if before is AggregateContext.ALLOWED:
             self.aggregation = AggregateContext.MISPLACED
         if predicate:
-            self._boolean(expression, scope, "WHERE")
+            self._check_boolean(expression, scope, "WHERE")
             kind = "boolean"
         else:
             kind = self.kind_of(expression, scope)
         self.aggregation = before
         return kind
 
-    def _source(self, expression: Expression, scope: Scope) -> str:
+    def _element_kind(self, expression: Expression, scope: Scope) -> str:
         """The element kind of the list over which an expression iterates."""
         kind = self.kind_of(expression, scope)
         if not is_one_of(kind, _LISTS):
@@ -519,18 +523,18 @@ class ExpressionAnalysis(Base):
         return element(kind)
 
     def _list_comprehension(self, expression: syntax.ListComprehension, scope: Scope) -> list[str]:
-        kind = self._source(expression.source, scope)
+        kind = self._element_kind(expression.source, scope)
         names = {expression.variable: kind}
         projected = self._bodies(names, scope, expression.predicate, expression.projection)
         return [kind if expression.projection is None else projected]
 
     def _quantifier(self, expression: syntax.Quantifier, scope: Scope) -> None:
-        kind = self._source(expression.source, scope)
+        kind = self._element_kind(expression.source, scope)
         self._bodies({expression.variable: kind}, scope, expression.predicate, None)
 
     def _reduce(self, expression: syntax.Reduce, scope: Scope) -> None:
         self.kind_of(expression.initial, scope)
-        kind = self._source(expression.source, scope)
+        kind = self._element_kind(expression.source, scope)
         # The accumulator may change its kind with each step, so nothing is known of it.
         names = {expression.accumulator: ANY, expression.variable: kind}
         self._bodies(names, scope, None, expression.body)
@@ -619,7 +623,7 @@ class ExpressionAnalysis(Base):
         )
 
 
-def _asked(families: frozenset[str]) -> str:
+def _describe_expected(families: frozenset[str]) -> str:
     """Format the expected types of an argument for an error message."""
     *most, last = ("List<Any>" if each == "list" else shown(each) for each in sorted(families))
     return f"{', '.join(most)} or {last}" if most else last

@@ -8,6 +8,11 @@ pattern cannot declare the same name both inside and outside. A predicate inside
 outer variable except the path itself.
 
 A *quantified path* repeats a subpattern, as in ``((a)-->(b)){1,3}``. A *kind* is a static type.
+
+``match_patterns`` and ``create_patterns`` are the entry points. In a ``PathPattern``, ``singles``
+are the steps that are one relationship pattern, and ``hops`` is the (minimum, maximum) of
+``*1..3``. A *lambda* is the filter or weight in Memgraph's syntax for path searches, as in ``-[*BFS
+(r, n | r.open)]->``. A *remark* may later become a warning (``remarks.py``).
 """
 
 from collections.abc import Iterator
@@ -43,7 +48,7 @@ from rayft.graph.cypher.syntax.trees import (
 )
 
 # The kinds of a path lambda's variables, in order.
-_KINDS: Final = ("relationship", "node", "path", ANY)
+_LAMBDA_VARIABLE_KINDS: Final = ("relationship", "node", "path", ANY)
 _NO_WEIGHT: Final = frozenset({"boolean", "string", "list", "map", "node", "relationship", "path"})
 _UNKNOWN: Final = frozenset({ANY, NULL})
 
@@ -60,9 +65,9 @@ class PatternAnalysis(ExpressionAnalysis):
         """Check the patterns of MATCH and add their variables to ``scope``."""
         # Quantified paths need the scope from before this clause, so copy it if there are any.
         outer = scope
-        if any(_repeats(path) for path in patterns):
+        if any(_has_quantifier(path) for path in patterns):
             outer = self.merged(scope)
-        relationships: set[str] = set()
+        relationship_names: set[str] = set()
         for path in patterns:
             if path.mode is not None:
                 self._check_mode(path)
@@ -71,7 +76,7 @@ class PatternAnalysis(ExpressionAnalysis):
             for relationship in path.singles:
                 if not relationship.quantified:
                     # Only a walk may use one relationship variable twice.
-                    used_names = set() if path.mode is PathMode.WALK else relationships
+                    used_names = set() if path.mode is PathMode.WALK else relationship_names
                     self._match_relationship(relationship, scope, used_names)
                 self.bind_total(relationship, scope)
             if path.variable is not None:
@@ -80,7 +85,7 @@ class PatternAnalysis(ExpressionAnalysis):
             self.quantified_parts(patterns, outer, scope)
         # A property may refer to any variable of the clause: MATCH (a {x: b.x}), (b).
         for path in patterns:
-            self._properties(path, scope, "MATCH")
+            self._check_parts(path, scope, "MATCH")
             for relationship in path.singles:
                 self.check_search(path, relationship, scope)
         self.check_selector(patterns, scope)
@@ -90,11 +95,13 @@ class PatternAnalysis(ExpressionAnalysis):
         for step in path.relationships:
             starred = isinstance(step, RelationshipPattern) and not step.quantified
             if starred and step.hops is not None and path.mode is not PathMode.WALK:
-                self._no_mode("ACYCLIC, TRAIL and WALK", "-[*]->", "-->{1,5}", step.position)
+                self._refuse_mode("ACYCLIC, TRAIL and WALK", "-[*]->", "-->{1,5}", step.position)
             if path.shortest is not None:
-                self._no_mode("REPEATABLE ELEMENTS", "shortestPath", "SHORTEST 1", step.position)
+                self._refuse_mode(
+                    "REPEATABLE ELEMENTS", "shortestPath", "SHORTEST 1", step.position
+                )
             if isinstance(step, RelationshipPattern) and step.search is not None:
-                self._no_mode("REPEATABLE ELEMENTS", "searches", "SHORTEST 1", step.position)
+                self._refuse_mode("REPEATABLE ELEMENTS", "searches", "SHORTEST 1", step.position)
             if path.mode is PathMode.WALK and step.hops is not None and step.hops[1] is None:
                 self.fail(
                     "UnboundedWalk",
@@ -103,7 +110,7 @@ class PatternAnalysis(ExpressionAnalysis):
                     step.position,
                 )
 
-    def _no_mode(self, mode: str, what: str, instead: str, position: int) -> None:
+    def _refuse_mode(self, mode: str, what: str, instead: str, position: int) -> None:
         self.fail(
             "InvalidPathMode", f"{mode} cannot be combined with {what}: write {instead}", position
         )
@@ -122,12 +129,12 @@ class PatternAnalysis(ExpressionAnalysis):
         if kind is None or kind in _UNKNOWN:
             scope[name] = "node"
         elif kind != "node":
-            self._conflict(name, kind, "node", node.position)
+            self._refuse_kind_conflict(name, kind, "node", node.position)
 
     def _match_relationship(
-        self, relationship: RelationshipPattern, scope: Scope, seen: set[str]
+        self, relationship: RelationshipPattern, scope: Scope, used_names: set[str]
     ) -> None:
-        """Declare or check a relationship's variable. ``seen`` has those of the pattern so far."""
+        """Declare or check a relationship's variable, and add it to ``used_names``."""
         name = relationship.variable
         if name is None:
             return
@@ -138,20 +145,20 @@ class PatternAnalysis(ExpressionAnalysis):
         elif kind != wanted and not (
             is_list(wanted) and is_list(kind) and element(kind) in _UNKNOWN
         ):
-            self._conflict(name, kind, wanted, relationship.position)
+            self._refuse_kind_conflict(name, kind, wanted, relationship.position)
         # With a chosen version of Cypher, a repeated variable gets a warning. openCypher refuses
         # it.
-        if name in seen and self.version:
+        if name in used_names and self.version:
             self.remark("repeated", name, relationship.position)
-        elif name in seen:
+        elif name in used_names:
             self.fail(
                 "RelationshipUniquenessViolation",
                 f"Cannot use the same relationship variable `{name}` for multiple relationships",
                 self.place_of(name, relationship.position),
             )
-        seen.add(name)
+        used_names.add(name)
 
-    def _conflict(self, name: str, kind: str, wanted: str, position: int) -> None:
+    def _refuse_kind_conflict(self, name: str, kind: str, wanted: str, position: int) -> None:
         self.fail(
             "VariableTypeConflict",
             f"Type mismatch: `{name}` defined with conflicting type {shown(kind)} "
@@ -172,14 +179,14 @@ class PatternAnalysis(ExpressionAnalysis):
                     path.position,
                 )
             if path.mode is not None:
-                self._only_in_match(path.mode.value, path.position, clause)
+                self._refuse_outside_match(path.mode.value, path.position, clause)
             for step in path.relationships:
                 if isinstance(step, QuantifiedPath):
-                    self._only_in_match("A quantified path", step.position, clause)
+                    self._refuse_outside_match("A quantified path", step.position, clause)
             if path.where is not None:
-                self._only_in_match("WHERE", path.where.position, clause)
+                self._refuse_outside_match("WHERE", path.where.position, clause)
             # Properties are evaluated before anything of this path exists.
-            self._properties(path, scope, clause)
+            self._check_parts(path, scope, clause)
             alone = not path.relationships
             for node in path.nodes:
                 self._create_node(node, scope, alone, clause)
@@ -188,7 +195,7 @@ class PatternAnalysis(ExpressionAnalysis):
             if path.variable is not None:
                 self.bind(scope, path.variable, "path", path.position)
 
-    def _only_in_match(self, what: str, position: int, clause: str) -> None:
+    def _refuse_outside_match(self, what: str, position: int, clause: str) -> None:
         self.fail(
             "InvalidClauseComposition",
             f"{what} in a pattern is only for matching, and cannot be used in {clause}",
@@ -198,7 +205,9 @@ class PatternAnalysis(ExpressionAnalysis):
     def _create_node(self, node: NodePattern, scope: Scope, alone: bool, clause: str) -> None:
         """Declare a new node, or check a bound one. ``alone`` says that it has no relationship."""
         if node.test is not None and assigned(node.test) is None:
-            self._only_in_match("A label expression with |, !, % or $any", node.position, clause)
+            self._refuse_outside_match(
+                "A label expression with |, !, % or $any", node.position, clause
+            )
         name = node.variable
         if name is None:
             return
@@ -207,7 +216,7 @@ class PatternAnalysis(ExpressionAnalysis):
             scope[name] = "node"
             return
         if kind != "node" and kind not in _UNKNOWN:
-            self._conflict(name, kind, "node", node.position)
+            self._refuse_kind_conflict(name, kind, "node", node.position)
         if alone or node.labels or node.test is not None or node.properties is not None:
             self.fail(
                 "VariableAlreadyBound",
@@ -245,7 +254,8 @@ class PatternAnalysis(ExpressionAnalysis):
 
     # ------------------------------------------------------------------ properties
 
-    def _properties(self, path: PathPattern, scope: Scope, clause: str) -> None:
+    def _check_parts(self, path: PathPattern, scope: Scope, clause: str) -> None:
+        """Check the properties, labels and WHERE of each node and relationship of a path."""
         for node in path.nodes:
             self.check_part(node, scope, clause)
         for step in path.singles:
@@ -267,7 +277,7 @@ class PatternAnalysis(ExpressionAnalysis):
             self.label_term(part.test, scope)
         if part.where is not None:
             if clause != "MATCH":
-                self._only_in_match("WHERE", part.where.position, clause)
+                self._refuse_outside_match("WHERE", part.where.position, clause)
             self.condition(part.where, scope)
         self.aggregation = before
 
@@ -288,7 +298,7 @@ class PatternAnalysis(ExpressionAnalysis):
 
     def remark_on_match(self, clause: Match, scope: Scope) -> None:
         """Record remarks on a MATCH's disconnected patterns, hints and shortest-path searches."""
-        groups = _connected(clause.patterns) if len(clause.patterns) > 1 else []
+        groups = _describe_connected_groups(clause.patterns) if len(clause.patterns) > 1 else []
         if len(groups) > 1:
             self.remark("product", " and ".join(groups), clause.position)
         for hint in clause.hints:
@@ -297,6 +307,8 @@ class PatternAnalysis(ExpressionAnalysis):
             self.remark("hint", hinted(hint.kind, hint.label, hint.keys), hint.position)
         for path in clause.patterns:
             self.remark_on_search(path)
+            # Unless each predicate on the path can be tested step by step, the search may have to
+            # try all paths.
             if path.shortest is not None and not all(
                 judges_each(path, predicate)
                 for predicate in conjuncts(clause.where)
@@ -340,14 +352,14 @@ class PatternAnalysis(ExpressionAnalysis):
         ]
         hidden = {name: scope.pop(name) for name in result_names if name is not None}
         if test is not None:
-            self._lambda(test, scope, "the filter of a path")
+            self._check_lambda(test, scope, "the filter of a path")
         if weight is not None:
-            kind = self._lambda(weight, scope, None)
+            kind = self._check_lambda(weight, scope, None)
             if family(kind) in _NO_WEIGHT:
                 self.wrong_operand(weight.body, kind, "a number for the weight of a path")
         scope.update(hidden)
 
-    def _lambda(self, function: Lambda, scope: Scope, predicate: str | None) -> str:
+    def _check_lambda(self, function: Lambda, scope: Scope, predicate: str | None) -> str:
         """Check a path's filter, or its weight if ``predicate`` is None. Return the body's kind."""
         if any(isinstance(part, PATTERNS) for part in walk(function.body)):
             self.fail(
@@ -356,7 +368,7 @@ class PatternAnalysis(ExpressionAnalysis):
                 "it in an earlier clause, or test it after the path is found",
                 function.body.position,
             )
-        names = dict(zip(function.variables, _KINDS, strict=False))
+        names = dict(zip(function.variables, _LAMBDA_VARIABLE_KINDS, strict=False))
         if predicate is not None:
             self._bodies(names, scope, function.body, None)
             return "boolean"
@@ -381,7 +393,7 @@ class PatternAnalysis(ExpressionAnalysis):
                 names = {} if step.variable is None else {step.variable: step.position}
             else:
                 continue
-            self._only_here(names, outer, scope, repeated)
+            self._check_declared_once(names, outer, scope, repeated)
             inner = {n: kind for n, kind in self.merged(scope).items() if n not in path_names}
             if isinstance(step, QuantifiedPath):
                 self.match_patterns((step.path,), inner)
@@ -391,7 +403,7 @@ class PatternAnalysis(ExpressionAnalysis):
             scope.update({name: list_of(inner[name]) for name in names})
             repeated.update(names)
 
-    def _only_here(
+    def _check_declared_once(
         self, names: dict[str, int], outer: Scope, scope: Scope, repeated: dict[str, int]
     ) -> None:
         """Refuse a quantified path's variable that is also declared anywhere else.
@@ -428,9 +440,9 @@ class PatternAnalysis(ExpressionAnalysis):
                 self.kind_of(path.selector.count, scope)
             self.condition(path.where, scope)
             if path.shortest is not None:
-                self._shortest_bounds(path)
+                self._check_shortest_bounds(path)
 
-    def _shortest_bounds(self, path: PathPattern) -> None:
+    def _check_shortest_bounds(self, path: PathPattern) -> None:
         for step in path.singles:
             if step.hops is not None and (step.hops[0] or 0) > 1:
                 self.fail(
@@ -456,7 +468,7 @@ def names_in(pattern: PathPattern) -> Iterator[tuple[str, int]]:
             yield step.search.total, step.position
 
 
-def _connected(patterns: tuple[PathPattern, ...]) -> list[str]:
+def _describe_connected_groups(patterns: tuple[PathPattern, ...]) -> list[str]:
     """Describe each connected group of patterns, for the warning about a Cartesian product.
 
     Patterns are connected if they share a variable.
@@ -473,6 +485,6 @@ def _connected(patterns: tuple[PathPattern, ...]) -> list[str]:
     return [f"`{min(group)}`" for group in groups] + ["an unnamed one"] * nameless
 
 
-def _repeats(path: PathPattern) -> bool:
+def _has_quantifier(path: PathPattern) -> bool:
     """Whether a part of the path is quantified."""
     return any(isinstance(s, QuantifiedPath) or s.quantified for s in path.relationships)

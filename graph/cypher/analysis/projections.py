@@ -6,6 +6,9 @@ They may also repeat a projected expression, which then refers to its column.
 
 A ``Scope`` maps variables to their *kinds*, which are static types. ``LET x = 1`` is parsed as a
 ``WITH *`` whose ``word`` is LET.
+
+For example, ``RETURN n.city, count(*) ORDER BY n.city`` is valid, but ``ORDER BY n.age`` is not.
+``projection`` is the entry point.
 """
 
 from collections.abc import Iterable
@@ -35,17 +38,21 @@ class ProjectionAnalysis(PatternAnalysis):
         clause: syntax.With | syntax.Return,
         scope: Scope,
         imported: Scope,
-        own: bool = False,
+        star_skips_imports: bool = False,
     ) -> Scope:
         """Check a projection with its ORDER BY, WHERE, SKIP and LIMIT, and return its columns.
 
         :param imported: variables of the query around a subquery, which are always in scope.
-        :param own: ``*`` means the subquery's own variables.
+        :param star_skips_imports: ``*`` means only the subquery's own variables.
         """
         projection = clause.projection
         columns: Scope = {}
         if projection.star:
-            starred = {n: k for n, k in scope.items() if n not in imported} if own else scope
+            starred = (
+                {n: k for n, k in scope.items() if n not in imported}
+                if star_skips_imports
+                else scope
+            )
             if not starred and isinstance(clause, syntax.Return):
                 self.fail(
                     "NoVariablesInScope",
@@ -53,29 +60,31 @@ class ProjectionAnalysis(PatternAnalysis):
                     clause.position,
                 )
             # ``WITH *, 2 AS a`` replaces a.
-            excluded = set() if _lets(clause) else {item.name for item in projection.items}
+            excluded = set() if _is_let(clause) else {item.name for item in projection.items}
             if isinstance(clause, syntax.Return):
                 excluded.update(name for name in starred if name[:1] == " ")  # generated names
             columns.update(
                 sorted((n, k) for n, k in self.merged(starred).items() if n not in excluded)
             )
-            if projection.keys is not None and (left := columns.keys() - projection.keys):
+            if projection.keys is not None and (ungrouped := columns.keys() - projection.keys):
                 self.fail(
                     "AmbiguousAggregationExpression",
-                    f"GROUP BY must also name `{min(left)}`, because * projects it",
+                    f"GROUP BY must also name `{min(ungrouped)}`, because * projects it",
                     clause.position,
                 )
         # Sort the items into grouping keys and those with aggregates, which may read only the keys.
         keys: set[Expression] = set()
         aggregating: list[ProjectionItem] = []
         for item in projection.items:
-            if _lets(clause):
-                self._let_item(item, scope, columns)
+            if _is_let(clause):
+                self._check_let_item(item, scope, columns)
                 continue
-            self._item(item, scope, columns, clause.word if isinstance(clause, syntax.With) else "")
+            self._check_item(
+                item, scope, columns, clause.word if isinstance(clause, syntax.With) else ""
+            )
             if self.aggregates:
                 aggregating.append(item)
-            elif _is_plain(item.expression):
+            elif _is_variable_or_property(item.expression):
                 keys.add(item.expression)
         if aggregating and projection.star:
             keys.update(Variable(name) for name in columns if name in scope)
@@ -83,9 +92,9 @@ class ProjectionAnalysis(PatternAnalysis):
         keys.update(Variable(name) for name in imported if name not in columns)
         for item in aggregating:
             self._check_grouping(item.expression, keys, _NO_NAMES, scope)
-        self._order_and_where(clause, scope, columns, imported, bool(aggregating))
-        self._row_count(projection.skip, "SKIP")
-        self._row_count(projection.limit, "LIMIT")
+        self._check_order_and_where(clause, scope, columns, imported, bool(aggregating))
+        self._check_row_count(projection.skip, "SKIP")
+        self._check_row_count(projection.limit, "LIMIT")
         return columns
 
     def extend_scope(self, clause: syntax.With, scope: Scope) -> None:
@@ -93,19 +102,19 @@ class ProjectionAnalysis(PatternAnalysis):
         projection = clause.projection
         columns: Scope = {}
         for item in projection.items:
-            if _lets(clause):
+            if _is_let(clause):
                 # LET declares only new names, so ``bind`` refuses one that the scope has.
-                self._let_item(item, scope, scope if item.name in scope else columns)
+                self._check_let_item(item, scope, scope if item.name in scope else columns)
             else:
-                self._item(item, scope, columns, clause.word)
+                self._check_item(item, scope, columns, clause.word)
         scope.update(columns)
         for sort in projection.order_by:
             self.kind_of(sort.expression, scope)
         self.condition(clause.where, scope)
-        self._row_count(projection.skip, "SKIP")
-        self._row_count(projection.limit, "LIMIT")
+        self._check_row_count(projection.skip, "SKIP")
+        self._check_row_count(projection.limit, "LIMIT")
 
-    def _item(self, item: ProjectionItem, scope: Scope, columns: Scope, word: str) -> None:
+    def _check_item(self, item: ProjectionItem, scope: Scope, columns: Scope, word: str) -> None:
         """Check one item and add its column; ``self.aggregates`` tells whether it aggregates.
 
         :param word: the clause's keyword if its expressions need aliases, and otherwise empty.
@@ -128,7 +137,7 @@ class ProjectionAnalysis(PatternAnalysis):
             )
         columns[item.name] = kind
 
-    def _let_item(self, item: ProjectionItem, scope: Scope, columns: Scope) -> None:
+    def _check_let_item(self, item: ProjectionItem, scope: Scope, columns: Scope) -> None:
         self.bind(columns, item.name, self.kind_of(item.expression, scope), item.position)
 
     # ------------------------------------------------------------------ grouping
@@ -153,14 +162,14 @@ class ProjectionAnalysis(PatternAnalysis):
                     position,
                 )
         binds = _names_bound(expression, scope)
-        source = _source(expression)
+        source = _iterated_list(expression)
         for child in children(expression):
             inner = bound if child is source else bound | binds
             self._check_grouping(child, keys, inner, scope)
 
     # ------------------------------------------------------------------ ORDER BY, WHERE
 
-    def _order_and_where(
+    def _check_order_and_where(
         self,
         clause: syntax.With | syntax.Return,
         scope: Scope,
@@ -189,30 +198,34 @@ class ProjectionAnalysis(PatternAnalysis):
             self.kind_of(sort.expression, visible)
             self.aggregation = AggregateContext.MISPLACED
             if sort.expression not in projected:
-                self._check_narrow(
+                self._check_after_merging(
                     sort.expression, projected, visible, remaining, _NO_NAMES, self.aggregates
                 )
         if where is not None:
             self.condition(where, visible)
-            self._check_narrow(where, projected, visible, remaining, _NO_NAMES, False)
+            self._check_after_merging(where, projected, visible, remaining, _NO_NAMES, False)
 
-    def _check_narrow(
+    def _check_after_merging(
         self,
         expression: Expression,
         projected: set[Expression],
         scope: Scope,
         visible: Scope,
         bound: frozenset[str],
-        mixed: bool,
+        has_aggregate: bool,
     ) -> None:
         """Check a part of a sort key or filter after DISTINCT or an aggregation.
 
         :param scope: the input variables and the projected columns.
         :param visible: the variables that are still in scope after the projection.
-        :param mixed: the sort key has an aggregate, so its other parts must be plain columns.
+        :param has_aggregate: the sort key aggregates, so its other parts must be plain columns.
         """
         if expression in projected:
-            if mixed and not _is_plain(expression) and not is_aggregate(expression):
+            if (
+                has_aggregate
+                and not _is_variable_or_property(expression)
+                and not is_aggregate(expression)
+            ):
                 if not any(isinstance(part, Variable) for part in walk(expression)):
                     return
                 self.fail(
@@ -232,10 +245,10 @@ class ProjectionAnalysis(PatternAnalysis):
                     diagnostics=gql.INACCESSIBLE_VARIABLE,
                 )
         binds = _names_bound(expression, scope)
-        source = _source(expression)
+        source = _iterated_list(expression)
         for child in children(expression):
             inner = bound if child is source else bound | binds
-            self._check_narrow(child, projected, scope, visible, inner, mixed)
+            self._check_after_merging(child, projected, scope, visible, inner, has_aggregate)
         if is_aggregate(expression):
             self.fail(
                 "InvalidAggregation",
@@ -263,7 +276,7 @@ class ProjectionAnalysis(PatternAnalysis):
         if not is_one_of(kind, _INTEGER):
             self.mismatch(expression, kind, f"Integer for {what}", diagnostics)
 
-    def _row_count(self, expression: Expression | None, what: str) -> None:
+    def _check_row_count(self, expression: Expression | None, what: str) -> None:
         """Check the value of a SKIP or LIMIT. ``what`` is that keyword."""
         if expression is None:
             return
@@ -274,21 +287,21 @@ class ProjectionAnalysis(PatternAnalysis):
             )
             self.fail(
                 detail,
-                f"Invalid input. '{_value(expression)}' is not a valid value for {what}. "
+                f"Invalid input. '{_literal_text(expression)}' is not a valid value for {what}. "
                 "Must be a non-negative integer",
                 expression.position,
             )
 
 
-def _lets(clause: syntax.With | syntax.Return) -> bool:
+def _is_let(clause: syntax.With | syntax.Return) -> bool:
     return isinstance(clause, syntax.With) and clause.word == "LET"
 
 
-def _value(literal: Literal) -> str:
+def _literal_text(literal: Literal) -> str:
     return "null" if literal.value is None else str(literal.value)
 
 
-def _is_plain(expression: Expression) -> bool:
+def _is_variable_or_property(expression: Expression) -> bool:
     """Whether an expression is a variable or a property of one, which may be a grouping key."""
     while isinstance(expression, Property):
         expression = expression.subject
@@ -320,7 +333,7 @@ def _names_within(query: syntax.Query, scope: Scope) -> Iterable[tuple[str, int]
             yield from ((name, at) for name, at in names_in(part) if name in scope)
 
 
-def _source(expression: Expression) -> Expression | None:
+def _iterated_list(expression: Expression) -> Expression | None:
     """The list over which an expression iterates. It does not see that expression's variables."""
     if isinstance(expression, (syntax.ListComprehension, syntax.Quantifier, syntax.Reduce)):
         return expression.source

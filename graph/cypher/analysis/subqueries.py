@@ -4,6 +4,10 @@ Which outer variables a subquery sees depends on its ``QueryPosition``. A subque
 all of them, and ``CALL (a, b) { }`` sees the listed ones. In both cases, they stay visible whatever
 a WITH projects. In a CALL without that list, a leading WITH in each UNION part imports variables,
 and a later WITH may drop them.
+
+``SubqueryAnalysis`` is one layer of the semantic analysis, whose entry point is in ``analysis.py``.
+A ``Scope`` maps variables to their *kinds*, which are static types. ``fail`` raises an error,
+``bind`` declares a new variable, and ``merged`` copies scopes into a new one.
 """
 
 from abc import abstractmethod
@@ -39,14 +43,19 @@ def imported_names(part: s.SingleQuery) -> tuple[str, ...] | None:
     first = part.clauses[0]
     if not isinstance(first, s.With) or first.where is not None:
         return None
-    shape = first.projection
-    if shape.distinct or shape.order_by or shape.skip is not None or shape.limit is not None:
+    projection = first.projection
+    if (
+        projection.distinct
+        or projection.order_by
+        or projection.skip is not None
+        or projection.limit is not None
+    ):
         return None
-    if shape.star:
-        return () if not shape.items else None
-    if any(item.expression != s.Variable(item.name) for item in shape.items):
+    if projection.star:
+        return () if not projection.items else None
+    if any(item.expression != s.Variable(item.name) for item in projection.items):
         return None
-    return tuple(item.name for item in shape.items)
+    return tuple(item.name for item in projection.items)
 
 
 class SubqueryAnalysis(ProjectionAnalysis):
@@ -64,7 +73,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
     writes = False
     in_transactions = False
     # The outer variables of the current CALL subquery. Its leading WITH may import them.
-    _around: Scope | None = None
+    _outer_scope: Scope | None = None
 
     @abstractmethod
     def query(self, query: s.Query, imported: Scope, place: QueryPosition) -> tuple[str, ...]:
@@ -74,29 +83,33 @@ class SubqueryAnalysis(ProjectionAnalysis):
     def check_clause(self, clause: s.Clause) -> None:
         """Check one clause in ``self.scope``."""
 
-    def _inner(
-        self, query: s.Query, imported: Scope, place: QueryPosition, around: Scope | None = None
+    def _check_nested_query(
+        self,
+        query: s.Query,
+        imported: Scope,
+        place: QueryPosition,
+        outer_scope: Scope | None = None,
     ) -> tuple[tuple[str, ...], Scope]:
         """Check a nested query, and return its columns and their kinds.
 
         The state of the enclosing query is saved and restored. The kinds of a UNION are unknown,
-        and so are empty. ``around`` are the variables that a leading WITH may import.
+        and so are empty. ``outer_scope`` are the variables that a leading WITH may import.
         """
         saved = (self.scope, self.imported, self.columns, self.standalone, self.place)
-        flags = (self.aggregation, self.aggregates, self.read_only, self._around)
+        flags = (self.aggregation, self.aggregates, self.read_only, self._outer_scope)
         self.aggregation = AggregateContext.MISPLACED
         self.read_only = self.read_only or place is not QueryPosition.CALL
-        self._around = around
+        self._outer_scope = outer_scope
         columns = self.query(query, imported, place)
         kinds = {} if len(query.parts) > 1 else self.scope
         self.scope, self.imported, self.columns, self.standalone, self.place = saved
-        self.aggregation, self.aggregates, self.read_only, self._around = flags
+        self.aggregation, self.aggregates, self.read_only, self._outer_scope = flags
         return columns, kinds
 
     # ------------------------------------------------------------------ expressions
 
     def check_subquery(self, query: s.Query, scope: Scope) -> None:
-        self._inner(query, scope, QueryPosition.EXPRESSION)
+        self._check_nested_query(query, scope, QueryPosition.EXPRESSION)
 
     def check_collect(self, query: s.Query, scope: Scope, position: int) -> str:
         """Check ``COLLECT { query }``, and return the kind of its elements."""
@@ -106,7 +119,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
                 "A COLLECT subquery must end with a RETURN clause",
                 position,
             )
-        columns, kinds = self._inner(query, scope, QueryPosition.COLLECT)
+        columns, kinds = self._check_nested_query(query, scope, QueryPosition.COLLECT)
         if len(columns) != 1:
             self.fail(
                 "InvalidNumberOfColumns",
@@ -122,16 +135,20 @@ class SubqueryAnalysis(ProjectionAnalysis):
         if clause.transactions is not None:
             self._check_transactions(clause, clause.transactions)
         scope = self.scope
+        # ``CALL (a, b)`` lists its ``imports``, and ``CALL (*)`` sets ``everything``. Without
+        # parentheses, ``imports`` is None, and only a leading WITH can import.
         imported: Scope = {}
         for variable in clause.imports or ():
             kind = self.variable_kind(variable.name, variable.position, scope)
             self.bind(imported, variable.name, kind, variable.position)
         if clause.everything:
             imported = self.merged(scope)
-        around = scope if clause.imports is None else None
+        outer_scope = scope if clause.imports is None else None
         if clause.imports is None and not clause.everything:
             self.remark("import", "", clause.position)
-        columns, kinds = self._inner(clause.query, imported, QueryPosition.CALL, around)
+        columns, kinds = self._check_nested_query(
+            clause.query, imported, QueryPosition.CALL, outer_scope
+        )
         if returns_rows(clause.query):
             for name in columns:
                 if name in scope:
@@ -148,33 +165,33 @@ class SubqueryAnalysis(ProjectionAnalysis):
 
     def begin_part(self, part: s.SingleQuery) -> tuple[s.Clause, ...]:
         """Apply a UNION branch's importing WITH, if any, and return the remaining clauses."""
-        around = self._around
-        if self.place is not QueryPosition.CALL or around is None:
+        outer_scope = self._outer_scope
+        if self.place is not QueryPosition.CALL or outer_scope is None:
             return part.clauses
         first = part.clauses[0]
         if not isinstance(first, s.With):
             return part.clauses
         names = imported_names(part)
         if names is None:
-            self._check_no_import(first, around)
+            self._check_no_import(first, outer_scope)
             return part.clauses
         if first.projection.star:
-            self.scope.update(self.merged(around))
+            self.scope.update(self.merged(outer_scope))
             return part.clauses[1:]
         for item in first.projection.items:
-            kind = self.variable_kind(item.name, item.position, around)
+            kind = self.variable_kind(item.name, item.position, outer_scope)
             self.bind(self.scope, item.name, kind, item.position)
         return part.clauses[1:]
 
-    def _check_no_import(self, clause: s.With, around: Scope) -> None:
+    def _check_no_import(self, clause: s.With, outer_scope: Scope) -> None:
         """Refuse outer variables in a leading WITH that does more than import them."""
-        shape = clause.projection
-        expressions = [item.expression for item in shape.items]
-        expressions += [item.expression for item in shape.order_by]
+        projection = clause.projection
+        expressions = [item.expression for item in projection.items]
+        expressions += [item.expression for item in projection.order_by]
         expressions += [] if clause.where is None else [clause.where]
         for expression in expressions:
             for part in walk(expression):
-                if isinstance(part, s.Variable) and part.name in around:
+                if isinstance(part, s.Variable) and part.name in outer_scope:
                     self.fail(
                         "InvalidImport",
                         "Importing WITH should consist only of simple references to outside "
@@ -215,11 +232,11 @@ class SubqueryAnalysis(ProjectionAnalysis):
             )
         for expression, unit in ((batches.rows, "OF ... ROWS"), (batches.concurrency, "IN ...")):
             if expression is not None:
-                self._positive(expression, unit)
+                self._check_positive(expression, unit)
         self.in_transactions = True
         self.writes = True
 
-    def _positive(self, expression: s.Expression, what: str) -> None:
+    def _check_positive(self, expression: s.Expression, what: str) -> None:
         self.constant_integer(expression, what)
         if isinstance(expression, s.Literal) and (
             expression.value is None or expression.value <= 0
@@ -237,9 +254,9 @@ class SubqueryAnalysis(ProjectionAnalysis):
         """Check FOREACH. Its variables are not visible after it."""
         kind = self.kind_of(clause.source, self.scope)
         # As for UNWIND, a value that is not a list counts as a list with one element.
-        each = element(kind) if is_one_of(kind, _LIST) else kind
+        element_kind = element(kind) if is_one_of(kind, _LIST) else kind
         scope = self.scope
-        self.scope = self.merged(scope, {clause.variable: each})
+        self.scope = self.merged(scope, {clause.variable: element_kind})
         outside = set(scope)
         for inner in clause.clauses:
             # A CREATE or MERGE in the body may declare a name that hides an outer variable, once.

@@ -2,6 +2,10 @@
 
 The analysis applies them to the written query (``expressions.py``), and the planner to bound
 expressions (``algebra/types.py``).
+
+A *kind* is a static type, written as a string (``syntax/kinds.py``). For example, ``1 + 2.0`` has
+the kind ``float``. ``ANY`` means that the kind is unknown, and ``common`` gives the kind that
+covers two others.
 """
 
 from collections.abc import Sequence
