@@ -5,6 +5,10 @@ its values. ``Aggregate.of_values`` makes the result of such a list.
 
 ``g`` is the ``Generator`` to which code is appended. Code that a function generates inside
 ``with g.rows(...)`` runs for each input row (``generator.py``).
+
+For ``RETURN n.city, count(*), sum(n.age)``, one group could be ``["Oslo", 2, [30, 41]]``. A *row*
+maps column names to the variables of the generated code that hold their values.
+``enclosing.to_the_end`` says that all input rows are needed, whatever LIMIT follows.
 """
 
 from collections.abc import Iterator
@@ -39,12 +43,13 @@ _NESTED = frozenset((list, tuple, dict))
 def _aggregation(
     g: Generator, plan: p.Aggregation, enclosing: Enclosing
 ) -> AbstractContextManager[Row]:
+    """Choose the code for an ``Aggregation``: with keys, without keys, or its operator."""
     plan = replace(plan, aggregates=tuple(map(_without_path_count, plan.aggregates)))
     if any(len(item.arguments) > 1 for item in plan.aggregates):
         # An aggregate with a second argument, such as a percentile or a weight, runs in its
         # operator.
         return embedded(g, plan, enclosing)
-    return (_grouped if plan.keys else _total)(g, plan, enclosing)
+    return (_with_keys if plan.keys else _without_keys)(g, plan, enclosing)
 
 
 def _without_path_count(item: p.AggregateItem) -> p.AggregateItem:
@@ -61,61 +66,63 @@ def _without_path_count(item: p.AggregateItem) -> p.AggregateItem:
 
 
 @contextmanager
-def _total(g: Generator, plan: p.Aggregation, enclosing: Enclosing) -> Iterator[Row]:
+def _without_keys(g: Generator, plan: p.Aggregation, enclosing: Enclosing) -> Iterator[Row]:
     """Generate an aggregation without grouping keys, which gives exactly one row."""
-    states = [g.assign(_empty(item)) for item in plan.aggregates]
+    states = [g.assign(_initial_state(item)) for item in plan.aggregates]
     with g.rows(plan.input, enclosing.to_the_end) as row:
-        kinds = _add(g, plan, row, states)
-    yield _results(g, plan, states, kinds)
+        kinds = _add_row(g, plan, row, states)
+    yield _final_results(g, plan, states, kinds)
 
 
 @contextmanager
-def _grouped(g: Generator, plan: p.Aggregation, enclosing: Enclosing) -> Iterator[Row]:
+def _with_keys(g: Generator, plan: p.Aggregation, enclosing: Enclosing) -> Iterator[Row]:
     """Generate an aggregation with keys: fill a dictionary of groups, and then loop over it."""
     groups = g.assign("{}")
     with g.rows(plan.input, enclosing.to_the_end) as row:
         keys = {name: evaluate(g, key, row) for name, key in plan.keys}
         key = grouping_key(g, list(keys.values()))
         group = g.assign(f"{groups}.get({key})")
-        new_group = [value.code for value in keys.values()] + list(map(_empty, plan.aggregates))
+        new_group = [value.code for value in keys.values()] + list(
+            map(_initial_state, plan.aggregates)
+        )
         g.line(f"if {group} is None: {group} = {groups}[{key}] = [{', '.join(new_group)}]")
-        kinds = _add(
+        kinds = _add_row(
             g, plan, row, [f"{group}[{place}]" for place in range(len(keys), len(new_group))]
         )
     key_values = {name: replace(value, code=g.local()) for name, value in keys.items()}
     states = [g.local() for _ in plan.aggregates]
     targets = tuple_of([*(value.code for value in key_values.values()), *states])
     with g.loop(targets, f"{groups}.values()", enclosing.stops):
-        yield {**key_values, **_results(g, plan, states, kinds)}
+        yield {**key_values, **_final_results(g, plan, states, kinds)}
 
 
-def _counts(item: p.AggregateItem) -> bool:
+def _is_counter(item: p.AggregateItem) -> bool:
     """Whether an aggregate's state is a counter, and not a list of its values."""
     return isinstance(make_aggregate(item.function, item.distinct), CountAggregate)
 
 
-def _empty(item: p.AggregateItem) -> str:
+def _initial_state(item: p.AggregateItem) -> str:
     """Return the code for an aggregate's state before the first row."""
-    return "0" if _counts(item) else "[]"
+    return "0" if _is_counter(item) else "[]"
 
 
-def _add(g: Generator, plan: p.Aggregation, row: Row, states: list[str]) -> list[Kind]:
+def _add_row(g: Generator, plan: p.Aggregation, row: Row, states: list[str]) -> list[Kind]:
     """Generate code that adds a row to its group. Return the kind of each aggregate's argument."""
     kinds: list[Kind] = []
     for item, state in zip(plan.aggregates, states, strict=True):
         values = [evaluate(g, argument, row) for argument in item.arguments]
         kinds.append(values[0].kind if values else Kind.OBJECT)
         with g.where_present(*values):
-            g.line(f"{state} += 1" if _counts(item) else f"{state}.append({values[0].code})")
+            g.line(f"{state} += 1" if _is_counter(item) else f"{state}.append({values[0].code})")
     return kinds
 
 
-def _results(g: Generator, plan: p.Aggregation, states: list[str], kinds: list[Kind]) -> Row:
+def _final_results(g: Generator, plan: p.Aggregation, states: list[str], kinds: list[Kind]) -> Row:
     """Generate code that turns each aggregate's state into its result. Return those columns."""
     results: Row = {}
     for item, state, kind in zip(plan.aggregates, states, kinds, strict=True):
         aggregate = make_aggregate(item.function, item.distinct)
-        if kind in ENTITIES and not _counts(item):
+        if kind in ENTITIES and not _is_counter(item):
             # Integer ids are deduplicated faster than reference objects, and a count does not need
             # the objects at all.
             if item.distinct:
@@ -128,12 +135,12 @@ def _results(g: Generator, plan: p.Aggregation, states: list[str], kinds: list[K
         if isinstance(aggregate, (CountAggregate, CollectAggregate)):
             results[item.name] = Value(state, nullable=False)
         else:
-            code = g.call(_of_values, "run", g.constant(aggregate), state)
+            code = g.call(_aggregate_values, "run", g.constant(aggregate), state)
             results[item.name] = Value(g.assign(code))
     return results
 
 
-def _of_values(run: FunctionRun, aggregate: Aggregate, values: list[Any]) -> Any:
+def _aggregate_values(run: FunctionRun, aggregate: Aggregate, values: list[Any]) -> Any:
     # Comparing a list or map takes time in proportion to its size, and many rows may share one
     # value. ``group_key`` is called only to charge that work to the run.
     if not _NESTED.isdisjoint(map(type, values)):

@@ -4,6 +4,10 @@ The rows of the node's input are collected and passed to the operator as its arg
 code continues with the operator's output, so the rest of the plan still runs as generated code.
 
 A *producer* is the function that generates the code for one kind of plan node (``generator.py``).
+
+``embedded`` runs when code is generated, and appends lines to the ``Generator`` ``g``.
+``_operator_rows`` runs with the statement. A run *falls back* when it is abandoned, and the
+operators run the whole statement again (``run.py``).
 """
 
 from collections.abc import Iterator
@@ -32,8 +36,8 @@ _OPERATOR_STEPS = 20
 _SMALL_PROCEDURES = ("db.index.", "@search ", "apoc.util.validate", "apoc.path.")
 # Name prefixes of the procedures that may take long, because they scan a whole vector index.
 # Full-text procedures are not listed: they call ``Budget.before_long_step`` themselves.
-_WAITING = ("db.index.vector.", "@search ")
-_KINDS = {"node": Kind.NODE, "relationship": Kind.RELATIONSHIP}
+_SLOW_PROCEDURES = ("db.index.vector.", "@search ")
+_ENTITY_KINDS = {"node": Kind.NODE, "relationship": Kind.RELATIONSHIP}
 
 
 @contextmanager
@@ -45,16 +49,22 @@ def embedded(g: Generator, plan: Any, enclosing: Enclosing) -> Iterator[Row]:
     calls = [node.name for node in walk(without_input) if isinstance(node, p.ProcedureCall)]
     if writes(without_input) or not all(name.startswith(_SMALL_PROCEDURES) for name in calls):
         raise NotGeneratedError(f"{type(plan).__name__} is not safe to run again after a fallback")
-    g.may_wait = g.may_wait or any(name.startswith(_WAITING) for name in calls)
+    g.may_wait = g.may_wait or any(name.startswith(_SLOW_PROCEDURES) for name in calls)
     g.has_operators = True
+    # Collect the input rows in a list.
     input_rows = g.assign("[]")
     with g.rows(plan.input, enclosing.to_the_end) as row:
         g.line(f"{input_rows}.append({tuple_of(value.code for value in row.values())})")
+    # Compile the operator for these columns. The kind None stands for values of any type.
     kinds = {name: value.kind if value.kind in ENTITIES else None for name, value in row.items()}
     operator, columns = compile_with_columns(without_input, g.procedures, g.functions, kinds)
     if isinstance(plan, p.ProcedureCall):
         types = dict(find_procedure(g.procedures, plan.name).outputs)
-        columns = {**columns, **{name: _KINDS.get(types[field]) for field, name in plan.yields}}
+        columns = {
+            **columns,
+            **{name: _ENTITY_KINDS.get(types[field]) for field, name in plan.yields},
+        }
+    # Loop over the operator's rows, and convert their entities back to bare ids.
     outputs = {name: Value(g.local()) for name in columns}
     constants = map(g.constant, (operator, kinds, tuple(columns), bool(enclosing.stops)))
     items = g.call(_operator_rows, "run", input_rows, *constants)

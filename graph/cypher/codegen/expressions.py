@@ -10,6 +10,10 @@ A function that takes the ``Generator`` ``g`` runs when code is generated. It ap
 called by the generated code, at run time. Nodes and relationships are bare ids in variables, and
 are *boxed* as ``NodeRef`` or ``RelationshipRef`` objects where any value may appear. A *piece* is a
 batch of rows of a large write (``pieces.py``).
+
+For example, ``n.age IS NULL`` becomes two lines such as ``v3 = v1(v2)`` and ``v4 = v3 is None``,
+where ``v1`` reads the property and ``v2`` is the node's id. ``evaluate`` is the entry point, and
+``_GENERATORS`` has a function for each type of expression.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -53,7 +57,7 @@ from rayft.graph.values.vector import Kind
 _NULL = Value("None")
 _PYTHON_OPERATORS = {"=": "==", "<>": "!="}
 # The types whose values can be long.
-_GROWING = frozenset((str, list))
+_SIZED_TYPES = frozenset((str, list))
 # A longer string or list parameter makes the run fall back to the operators, because even one
 # function call on it would take too long for a small statement.
 _PARAMETER_LENGTH_MAX = 65_536  # tuning only; tests vary it from 0 to 16
@@ -64,19 +68,19 @@ _LOOPS = (syntax.ListComprehension, syntax.Quantifier, syntax.Reduce)
 
 def evaluate(g: Generator, expression: syntax.Expression, row: Row) -> Value:
     """Generate code that evaluates an expression for the current row, and return its ``Value``."""
-    method = _METHODS.get(type(expression), _vectorized)
+    generate = _GENERATORS.get(type(expression), _vectorized)
     # Inside a loop, compute an expression without variables only once.
     if g.repeats and not isinstance(expression, _LEAVES) and _is_constant(g, expression):
         for part in walk(expression):
             if isinstance(part, syntax.Parameter):
                 g.hoisted(g.call(_refuse_entities, _parameter(g, part, row).code))
-        return _once(g, lambda: method(g, expression, row))
+        return _compute_once(g, lambda: generate(g, expression, row))
     if not g.is_piece or not (operands := _shared_operands(g, expression, row)):
-        return method(g, expression, row)
+        return generate(g, expression, row)
     # Rows of a piece often hold the same list. Reuse the result while the operands stay the same.
     last = g.initial(g.call(LastResult))
     with g.where(f"not {last}.holds_for({', '.join(operands)})"):
-        value = method(g, expression, row)
+        value = generate(g, expression, row)
         g.line(f"{last}.value = {value.code}")
     return Value(g.assign(f"{last}.value"), value.kind, value.nullable)
 
@@ -88,8 +92,10 @@ def _shared_operands(g: Generator, expression: syntax.Expression, row: Row) -> l
         return []
     parts = [*walk(expression)]
     values = [row[name] for name in sorted(variables_in(expression)) if name in row]
-    is_users = any(type(part) is syntax.FunctionCall and part.name in g.functions for part in parts)
-    if is_users or is_random(expression) or reads_structure(expression):
+    calls_user_function = any(
+        type(part) is syntax.FunctionCall and part.name in g.functions for part in parts
+    )
+    if calls_user_function or is_random(expression) or reads_structure(expression):
         return []
     if syntax.CaseSubject in map(type, parts) or any(value.kind in ENTITIES for value in values):
         return []
@@ -105,10 +111,10 @@ def evaluate_boxed(g: Generator, expression: syntax.Expression, row: Row) -> str
 def condition(g: Generator, predicate: syntax.Expression, row: Row) -> str:
     """Generate code for a predicate, and return a Python condition for keeping the row."""
     value = evaluate(g, predicate, row)
-    return value.code if value.kind is Kind.BOOL else g.call(_holds, g.boxed(value))
+    return value.code if value.kind is Kind.BOOL else g.call(_filter_accepts, g.boxed(value))
 
 
-def _holds(value: Any) -> bool:
+def _filter_accepts(value: Any) -> bool:
     """Whether a filter keeps a row for this value. A list counts as true unless it is empty."""
     if value is not None and type(value) is not bool and type(value) is not list:
         raise FallbackError
@@ -118,8 +124,8 @@ def _holds(value: Any) -> bool:
 def _is_constant(g: Generator, expression: syntax.Expression) -> bool:
     """Whether an expression has the same value for all rows of a run."""
     for part in walk(expression):
-        is_users = isinstance(part, syntax.FunctionCall) and part.name in g.functions
-        if is_users or isinstance(part, (syntax.Variable, syntax.CaseSubject)):
+        calls_user_function = isinstance(part, syntax.FunctionCall) and part.name in g.functions
+        if calls_user_function or isinstance(part, (syntax.Variable, syntax.CaseSubject)):
             return False
     return not is_random(expression) and not reads_structure(expression)
 
@@ -133,7 +139,7 @@ def _refuse_entities(parameter: Any) -> None:
         raise FallbackError
 
 
-def _once(g: Generator, compute: Callable[[], Value]) -> Value:
+def _compute_once(g: Generator, compute: Callable[[], Value]) -> Value:
     """Generate code that computes a constant at its first use, and then reuses the value."""
     with g.once() as name:
         value = compute()
@@ -141,10 +147,10 @@ def _once(g: Generator, compute: Callable[[], Value]) -> Value:
     return Value(name, value.kind, value.nullable)
 
 
-def _held(g: Generator, code: str) -> Value:
+def _assign_and_charge(g: Generator, code: str) -> Value:
     """Assign ``code`` to a variable, and charge the run's memory for a long string or list."""
     name = g.assign(code)
-    long = f"type({name}) in {g.constant(_GROWING)} and len({name}) > {LARGE_VALUE}"
+    long = f"type({name}) in {g.constant(_SIZED_TYPES)} and len({name}) > {LARGE_VALUE}"
     g.line(f"if {long}: run.hold({name})")
     return Value(name)
 
@@ -156,11 +162,11 @@ def _vectorized(g: Generator, expression: syntax.Expression, row: Row) -> Value:
     compiled = compile_expression(expression, Scope(kinds, g.functions))
     g.charge(_VECTORIZED_STEPS)
     values = tuple_of(row[name].code for name in names)
-    code = g.call(_of_one_row, "run", g.constant(compiled), g.constant(kinds), values)
+    code = g.call(_evaluate_one_row, "run", g.constant(compiled), g.constant(kinds), values)
     return Value(g.assign(code))
 
 
-def _of_one_row(
+def _evaluate_one_row(
     run: FunctionRun, compiled: Compiled, kinds: dict[str, Kind | None], values: tuple[Any, ...]
 ) -> Any:
     return boxed(compiled.evaluate(chunk_of(kinds, [values]), run.context))[0]
@@ -177,17 +183,19 @@ def _literal(g: Generator, expression: syntax.Literal, row: Row) -> Value:
 
 
 def _parameter(g: Generator, expression: syntax.Parameter, row: Row) -> Value:
-    return Value(g.hoisted(g.call(_checked, f"parameters[{g.constant(expression.name)}]")))
+    return Value(
+        g.hoisted(g.call(_checked_parameter, f"parameters[{g.constant(expression.name)}]"))
+    )
 
 
-def _checked(value: Any) -> Any:
+def _checked_parameter(value: Any) -> Any:
     """Return a parameter's value, or fall back if generated code cannot handle it."""
     cls = type(value)
     if cls is int and not INT_MIN <= value <= INT_MAX:
         raise FallbackError
     if cls is ListVector or cls is ColumnarValue:
         raise FallbackError
-    if cls in _GROWING and len(value) > _PARAMETER_LENGTH_MAX:
+    if cls in _SIZED_TYPES and len(value) > _PARAMETER_LENGTH_MAX:
         raise FallbackError
     return value
 
@@ -218,10 +226,12 @@ def _slice(g: Generator, expression: syntax.Slice, row: Row) -> Value:
         g.constant(collections.OPEN_END) if part is None else evaluate_boxed(g, part, row)
         for part in (expression.subject, expression.start, expression.stop)
     ]
-    return _held(g, g.call(collections.slice_of, *parts))
+    return _assign_and_charge(g, g.call(collections.slice_of, *parts))
 
 
-def _labelled(g: Generator, expression: syntax.HasLabels | syntax.MatchesLabels, row: Row) -> Value:
+def _label_predicate(
+    g: Generator, expression: syntax.HasLabels | syntax.MatchesLabels, row: Row
+) -> Value:
     """Generate a test of a node's labels, or of a relationship's type."""
     term: syntax.LabelTerm
     if isinstance(expression, syntax.HasLabels):
@@ -231,6 +241,7 @@ def _labelled(g: Generator, expression: syntax.HasLabels | syntax.MatchesLabels,
     if not isinstance(expression.subject, syntax.Variable):
         return _vectorized(g, expression, row)
     subject = row[expression.subject.name]
+    # ``n:$(names)`` on its own. A relationship's entry is (type, source, target).
     if isinstance(term, syntax.DynamicLabels) and subject.kind in ENTITIES and not subject.nullable:
         names = g.call(given_names, evaluate_boxed(g, term.names, row))
         if subject.kind is Kind.RELATIONSHIP:
@@ -305,7 +316,7 @@ def _projection(g: Generator, expression: syntax.MapProjection, row: Row) -> Val
 
 
 @contextmanager
-def _elements(g: Generator, source: Value, variable: str, row: Row) -> Iterator[Row]:
+def _loop_over_elements(g: Generator, source: Value, variable: str, row: Row) -> Iterator[Row]:
     """Generate a loop over the elements of a value that is not null."""
     items = g.assign(g.call(as_list, g.boxed(source)))
     element = g.local()
@@ -318,7 +329,7 @@ def _comprehension(g: Generator, expression: syntax.ListComprehension, row: Row)
     result = g.assign("None")
     with g.where_present(source):
         g.line(f"{result} = []")
-        with _elements(g, source, expression.variable, row) as inner:
+        with _loop_over_elements(g, source, expression.variable, row) as inner:
             predicate = expression.predicate
             with g.where(*([] if predicate is None else [_truth(g, predicate, inner).code])):
                 item = expression.projection or syntax.Variable(expression.variable)
@@ -331,7 +342,7 @@ def _quantifier(g: Generator, expression: syntax.Quantifier, row: Row) -> Value:
     result = g.assign("None")
     with g.where_present(source):
         truths = g.assign("[]")
-        with _elements(g, source, expression.variable, row) as inner:
+        with _loop_over_elements(g, source, expression.variable, row) as inner:
             g.line(f"{truths}.append({_truth(g, expression.predicate, inner).code})")
         counts = [f"{truths}.count({truth})" for truth in (True, False, None)]
         g.line(f"{result} = {g.call(quantify, g.constant(expression.quantifier.lower()), *counts)}")
@@ -341,7 +352,7 @@ def _quantifier(g: Generator, expression: syntax.Quantifier, row: Row) -> Value:
 def _reduce(g: Generator, expression: syntax.Reduce, row: Row) -> Value:
     source = evaluate(g, expression.source, row)
     total = g.assign(g.unless_null(evaluate_boxed(g, expression.initial, row), source))
-    with g.where_present(source), _elements(g, source, expression.variable, row) as inner:
+    with g.where_present(source), _loop_over_elements(g, source, expression.variable, row) as inner:
         inner[expression.accumulator] = Value(total)
         g.line(f"{total} = {evaluate_boxed(g, expression.body, inner)}")
     return Value(total)
@@ -355,10 +366,10 @@ def _truth(g: Generator, expression: syntax.Expression, row: Row) -> Value:
     value = evaluate(g, expression, row)
     if value.kind is Kind.BOOL:
         return value
-    return Value(g.assign(g.call(_boolean, g.boxed(value))), Kind.BOOL)
+    return Value(g.assign(g.call(_checked_boolean, g.boxed(value))), Kind.BOOL)
 
 
-def _boolean(value: Any) -> Any:
+def _checked_boolean(value: Any) -> Any:
     if value is not None and type(value) is not bool:
         raise FallbackError
     return value
@@ -445,7 +456,7 @@ def _binary(g: Generator, expression: syntax.Binary, row: Row) -> Value:
     left = evaluate(g, expression.left, row)
     right = evaluate(g, expression.right, row)
     if operator in SCALAR_COMPARISONS:
-        return _compared(g, operator, left, right)
+        return _comparison(g, operator, left, right)
     first = g.boxed(left)
     second = g.boxed(right)
     if operator == "=~":
@@ -455,22 +466,22 @@ def _binary(g: Generator, expression: syntax.Binary, row: Row) -> Value:
         test = g.call(STRING_TESTS[operator], first, second)
         both = f"type({first}) is str and type({second}) is str"
         return Value(g.assign(f"{test} if {both} else None"), Kind.BOOL)
-    return _calculated(g, operator, first, second)
+    return _arithmetic_operation(g, operator, first, second)
 
 
-def _calculated(g: Generator, operator: str, left: str, right: str) -> Value:
+def _arithmetic_operation(g: Generator, operator: str, left: str, right: str) -> Value:
     code = g.call(SCALAR_OPERATORS[operator], left, right)
-    return _held(g, code) if operator in ("+", "||") else Value(g.assign(code))
+    return _assign_and_charge(g, code) if operator in ("+", "||") else Value(g.assign(code))
 
 
 def _arithmetic(g: Generator, expression: syntax.Arithmetic, row: Row) -> Value:
     total = evaluate(g, expression.operands[0], row)
     for operator, operand in zip(expression.operators, expression.operands[1:], strict=True):
-        total = _calculated(g, operator, g.boxed(total), evaluate_boxed(g, operand, row))
+        total = _arithmetic_operation(g, operator, g.boxed(total), evaluate_boxed(g, operand, row))
     return total
 
 
-def _compared(g: Generator, operator: str, left: Value, right: Value) -> Value:
+def _comparison(g: Generator, operator: str, left: Value, right: Value) -> Value:
     """Generate a comparison. Two values of the same simple type use Python's own operator."""
     if operator in ("=", "<>") and left.kind is right.kind and left.kind in ENTITIES:
         same = f"{left.code} {'==' if operator == '=' else '!='} {right.code}"
@@ -479,8 +490,8 @@ def _compared(g: Generator, operator: str, left: Value, right: Value) -> Value:
     if left.kind is right.kind is Kind.OBJECT:
         a = left.code
         b = right.code
-        alike = f"type({a}) is type({b}) in {g.constant(COMPARED_AS_IN_PYTHON)}"
-        code = f"{a} {_PYTHON_OPERATORS.get(operator, operator)} {b} if {alike} else {code}"
+        same_type = f"type({a}) is type({b}) in {g.constant(COMPARED_AS_IN_PYTHON)}"
+        code = f"{a} {_PYTHON_OPERATORS.get(operator, operator)} {b} if {same_type} else {code}"
     return Value(g.assign(code), Kind.BOOL)
 
 
@@ -490,7 +501,7 @@ def _chain(g: Generator, expression: syntax.Comparison, row: Row) -> Value:
 
     def compared(operator: str, operand: syntax.Expression) -> Value:
         values.append(evaluate(g, operand, row))
-        return _compared(g, operator, values[-2], values[-1])
+        return _comparison(g, operator, values[-2], values[-1])
 
     pairs = zip(expression.operators, expression.operands[1:], strict=True)
     return _junction(g, (partial(compared, *pair) for pair in pairs), conjunction=True)
@@ -503,16 +514,16 @@ def _equality(g: Generator, expression: syntax.Binary, row: Row) -> Value:
     first, second = (_entity_of_element_id(side, row) for side in sides)
     if first is not None and second is None:
         left = Value(first.code)
-        right = _numbers(g, expression.right, first.kind, row)
+        right = _numeric_ids(g, expression.right, first.kind, row)
     elif first is None and is_element_id(expression.left):
         return _vectorized(g, expression, row)
     elif first is None and second is not None:
-        left = _numbers(g, expression.left, second.kind, row)
+        left = _numeric_ids(g, expression.left, second.kind, row)
         right = Value(second.code)
     else:
         left, right = (evaluate(g, side, row) for side in sides)
     if expression.operator != "IN":
-        return _compared(g, expression.operator, left, right)
+        return _comparison(g, expression.operator, left, right)
     items = g.boxed(right)
     if not g.repeats or not _is_constant(g, expression.right):
         test = g.call(_is_member, "run", g.boxed(left), items)
@@ -521,7 +532,7 @@ def _equality(g: Generator, expression: syntax.Binary, row: Row) -> Value:
             test = g.call(_is_shared_member, "run", last, g.boxed(left), items)
         return Value(g.assign(test), Kind.BOOL)
     # A constant list in a loop is hashed once.
-    members = _once(g, lambda: Value(g.assign(g.call(_members, "run", items))))
+    members = _compute_once(g, lambda: Value(g.assign(g.call(_member_set, "run", items))))
     code = g.unless_null(f"{members.code}.contains({g.boxed(left)})", members)
     return Value(g.assign(code), Kind.BOOL)
 
@@ -531,7 +542,7 @@ def _is_shared_member(run: FunctionRun, last: LastResult, value: Any, items: Any
     if items is None or not last.repeats(items):
         return _is_member(run, value, items)
     if last.value is None:
-        last.value = _members(run, items)
+        last.value = _member_set(run, items)
     return last.value.contains(value)
 
 
@@ -542,14 +553,16 @@ def _entity_of_element_id(expression: syntax.Expression, row: Row) -> Value | No
     return subject if subject.kind in ENTITIES else None
 
 
-def _numbers(g: Generator, expression: syntax.Expression, kind: Kind, row: Row) -> Value:
+def _numeric_ids(g: Generator, expression: syntax.Expression, kind: Kind, row: Row) -> Value:
     """Generate code that converts an element id, or a list of them, to numeric ids."""
 
     def compute() -> Value:
-        asked = evaluate_boxed(g, expression, row)
-        return _held(g, g.call(numbers_asked, asked, g.constant(kind), "graph.database"))
+        element_ids = evaluate_boxed(g, expression, row)
+        return _assign_and_charge(
+            g, g.call(numbers_asked, element_ids, g.constant(kind), "graph.database")
+        )
 
-    return _once(g, compute) if _is_constant(g, expression) else compute()
+    return _compute_once(g, compute) if _is_constant(g, expression) else compute()
 
 
 def _is_member(run: FunctionRun, value: Any, items: Any) -> bool | None:
@@ -558,7 +571,7 @@ def _is_member(run: FunctionRun, value: Any, items: Any) -> bool | None:
     return is_member(value, items, fall_back)
 
 
-def _members(run: FunctionRun, items: Any) -> MemberSet | None:
+def _member_set(run: FunctionRun, items: Any) -> MemberSet | None:
     if items is None:
         return None
     run.spend(len(as_list(items)) >> 4)
@@ -578,12 +591,12 @@ def _call(g: Generator, expression: syntax.FunctionCall, row: Row) -> Value:
     present = [Value(value.code, value.kind, function.nulls and value.nullable) for value in values]
     context = ["run.context"] if function.needs_context else []
     code = g.call(function.implementation, *context, *map(g.boxed, present))
-    return _held(g, code if function.nulls else g.unless_null(code, *values))
+    return _assign_and_charge(g, code if function.nulls else g.unless_null(code, *values))
 
 
 _LEAVES = (syntax.Literal, syntax.Parameter, syntax.Variable, syntax.CaseSubject)
 
-_METHODS: dict[type, Callable[[Generator, Any, Row], Value]] = {
+_GENERATORS: dict[type, Callable[[Generator, Any, Row], Value]] = {
     syntax.Literal: _literal,
     syntax.Parameter: _parameter,
     syntax.Variable: lambda g, variable, row: row[variable.name],
@@ -591,8 +604,8 @@ _METHODS: dict[type, Callable[[Generator, Any, Row], Value]] = {
     syntax.Property: _property,
     syntax.Index: _index,
     syntax.Slice: _slice,
-    syntax.HasLabels: _labelled,
-    syntax.MatchesLabels: _labelled,
+    syntax.HasLabels: _label_predicate,
+    syntax.MatchesLabels: _label_predicate,
     syntax.ListLiteral: _list,
     syntax.MapLiteral: _map,
     syntax.MapProjection: _projection,

@@ -13,6 +13,10 @@ For example, the producer of a filter is in essence:
 
 Work is counted in *steps*, of which one loop iteration is one. A run with too many steps *falls
 back*: it is abandoned, and the vectorized operators run the statement (``run.py``).
+
+``program.py`` creates one ``Generator`` for a plan. Its base class, in ``source.py``, builds the
+text: ``line`` appends a line, ``assign`` stores a value in a new variable, and ``block`` opens an
+``if`` or a loop. A ``Row`` maps column names to the variables that hold their values.
 """
 
 from __future__ import annotations
@@ -207,29 +211,29 @@ class Buffer:
 
     def __init__(self, generator: Generator, enclosing: Enclosing) -> None:
         self._generator = generator
-        self._outer = {value.code for value in enclosing.argument.values()}
+        self._outer_variables = {value.code for value in enclosing.argument.values()}
         self.name = generator.assign("[]")
         # The row that was appended, and the names of the variables that each tuple stores.
         self._row: Row = {}
-        self._held: list[str] = []
+        self._stored_variables: list[str] = []
 
     def append(self, row: Row) -> None:
         """Generate code that appends the row. Call this only once for each buffer."""
         self._row = row
         codes = dict.fromkeys(value.code for value in row.values())
-        self._held = [code for code in codes if code not in self._outer]
-        self._generator.line(f"{self.name}.append({tuple_of(self._held)})")
+        self._stored_variables = [code for code in codes if code not in self._outer_variables]
+        self._generator.line(f"{self.name}.append({tuple_of(self._stored_variables)})")
 
     def place_of(self, name: str) -> int | None:
         """The position of a column in the buffer's tuples; None if it is the outer row's."""
         code = self._row[name].code
-        return self._held.index(code) if code in self._held else None
+        return self._stored_variables.index(code) if code in self._stored_variables else None
 
     @contextmanager
     def rows(self, stops: tuple[str, ...] = (), items: str | None = None) -> Iterator[Row]:
         """Generate a loop over the buffered rows, or over the subset that ``items`` computes."""
         generator = self._generator
-        names: Mapping[str, str] = {code: generator.local() for code in self._held}
+        names: Mapping[str, str] = {code: generator.local() for code in self._stored_variables}
         with generator.loop(tuple_of(names.values()), items or self.name, stops):
             yield {
                 name: replace(value, code=names.get(value.code, value.code))

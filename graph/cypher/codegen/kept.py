@@ -6,6 +6,10 @@ module reports the overlay's changes to the watch before a row takes a cached re
 
 A cached result is called *kept*. A *piece* is the batch of rows for which the generated function
 runs (``pieces.py``). Costs are counted in *steps*, the loop iterations of generated code.
+
+For example, in ``UNWIND $rows AS r CREATE (:A {total: COUNT { (:B) }})``, every row needs the same
+count, and creating an ``A`` does not change it. An *overlay* holds a piece's changes on top of the
+graph.
 """
 
 from collections.abc import Hashable, Iterator
@@ -47,23 +51,27 @@ class _Subquery(NamedTuple):
 
 
 @contextmanager
-def kept_subquery(plain: Producer, g: Generator, plan: Any, enclosing: Enclosing) -> Iterator[Row]:
-    """Generate a subquery whose ``plain`` code runs only for the rows without a kept result."""
+def kept_subquery(
+    plain_producer: Producer, g: Generator, plan: Any, enclosing: Enclosing
+) -> Iterator[Row]:
+    """Generate a subquery. The code of ``plain_producer`` runs only if no result is kept."""
     without_input = replace(plan, input=p.Argument())
     names = tuple(sorted(bound_by(plan)))
     with g.rows(plan.input, enclosing) as row, ExitStack() as loops:
         arguments = {name: row[name] for name in sorted(read_for(plan, names)) if name in row}
         kinds = {name: v.kind if v.kind in ENTITIES else None for name, v in arguments.items()}
         operator, _ = compile_with_columns(without_input, g.procedures, g.functions, kinds)
+        # The generated code asks the lookup first, and runs the subquery's own code on a miss.
         lookup = g.initial(g.call(_Lookup, "run", g.constant(_Subquery(operator, kinds, names))))
         rows = g.assign(
             f"{lookup}.rows({tuple_of(map(g.boxed, arguments.values()))}, {g.used_steps})"
         )
         with g.where(f"{rows} is None"):
             g.line(f"{rows} = []")
-            with plain(g, without_input, Enclosing(row)) as inner:
+            with plain_producer(g, without_input, Enclosing(row)) as inner:
                 g.line(f"{rows}.append({tuple_of(g.boxed(inner[name]) for name in names)})")
             g.line(g.call(_Lookup.note_run, lookup, g.used_steps))
+        # Continue with the subquery's rows, whether they were cached or computed.
         added = {name: replace(inner[name], code=g.local()) for name in names}
         targets = tuple_of(value.code for value in added.values())
         # These steps give exactly one row, so they need no loop.
@@ -84,7 +92,7 @@ class _Lookup:
         self._subquery = subquery
         self._kept = kept_results(subquery.operator, self._execution)
         # The number of the overlay's changes that the watch knows already.
-        self._told_changes = 0
+        self._reported_changes = 0
         # The cache key of the current row's arguments, and the step count up to which the cost of
         # running its subquery has been recorded.
         self._key: Hashable = None
@@ -95,7 +103,7 @@ class _Lookup:
         self._key = key = exact_key(arguments)
         if (kept := self._kept) is None or key is None:
             return None
-        rows = self._current(kept)
+        rows = self._valid_result(kept)
         more_steps = _CHANGE_STEPS * len(self._overlay.write_set.steps)
         # Once runs for these arguments have cost enough, let the operators compute a kept result.
         if rows is None and kept.is_worth_keeping(key, more_steps) and self._are_stored(arguments):
@@ -103,8 +111,8 @@ class _Lookup:
             pairs = zip(arguments, kinds.values(), strict=True)
             row = tuple(v if v is None or kind is None else v.id for v, kind in pairs)
             kept.compute(key, self._execution, operator, chunk_of(kinds, [row]), names)
-            self._told_changes = 0
-            rows = self._current(kept)
+            self._reported_changes = 0
+            rows = self._valid_result(kept)
         if rows is None:  # this much stays counted if the run makes the piece fall back
             kept.spend(key, kept_subqueries.OPERATOR_STEPS)
             self._counted_steps = used_steps + kept_subqueries.OPERATOR_STEPS
@@ -115,13 +123,13 @@ class _Lookup:
         if self._kept is not None and self._key is not None:
             self._kept.spend(self._key, used_steps - self._counted_steps)
 
-    def _current(self, kept: kept_subqueries.KeptResults) -> _Rows | None:
+    def _valid_result(self, kept: kept_subqueries.KeptResults) -> _Rows | None:
         """Report new changes to the watch, and return the current row's result if it is valid."""
         if kept.watch is None:
             return None
         changes = self._overlay.write_set.steps
-        kept.watch.note_changes(changes[self._told_changes :])
-        self._told_changes = len(changes)
+        kept.watch.note_changes(changes[self._reported_changes :])
+        self._reported_changes = len(changes)
         result = kept.get(self._key, self._execution)
         return None if result is None else result[1]
 

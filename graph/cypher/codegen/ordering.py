@@ -3,6 +3,10 @@
 Rows are collected and sorted by Python's stable sort, one key after another. A plan computes its
 RETURN items before it sorts, though a LIMIT then drops most of them. Items that only read
 properties cannot fail, so they are *deferred*: computed for the rows that are left.
+
+For example, ``RETURN n.name, n.age ORDER BY n.age LIMIT 3`` reads the name of only three nodes.
+``_ordered`` appends the code to the ``Generator`` ``g`` (``generator.py``). ``_is_past_limit`` and
+``_sort`` are called by that code. A ``Top`` is a sort with a LIMIT.
 """
 
 from __future__ import annotations
@@ -59,8 +63,8 @@ def _ordered(g: Generator, plan: p.Sort | p.Top, enclosing: Enclosing) -> Iterat
         source = source.input
     buffer = Buffer(g, enclosing)
     with g.rows(source, inner) as row:
-        row, deferred = _projected(g, projections, row)
-        _compute(g, [name for name, _ in plan.items], row, deferred)
+        row, deferred = _apply_projections(g, projections, row)
+        _compute_deferred(g, [name for name, _ in plan.items], row, deferred)
         # Also buffer the values that the deferred items read. Their names begin with "@@", so they
         # cannot collide with the name of a column.
         deferred_inputs = {
@@ -71,7 +75,7 @@ def _ordered(g: Generator, plan: p.Sort | p.Top, enclosing: Enclosing) -> Iterat
             presorted_places = g.constant(
                 tuple({buffer.place_of(name) for name, _ in presorted} - {None})
             )
-            g.line(f"{done} = {g.call(_is_past, buffer.name, presorted_places, wanted)}")
+            g.line(f"{done} = {g.call(_is_past_limit, buffer.name, presorted_places, wanted)}")
     # A key from the outer row has no place in the buffer. It is equal in all rows, so skip it.
     places = [(buffer.place_of(name), descending) for name, descending in plan.items]
     keys = tuple([key for key in reversed(places) if key[0] is not None])
@@ -86,7 +90,7 @@ def _ordered(g: Generator, plan: p.Sort | p.Top, enclosing: Enclosing) -> Iterat
         yield output_row
 
 
-def _projected(
+def _apply_projections(
     g: Generator, projections: list[p.Extend | p.Project | p.Prune], row: Row
 ) -> tuple[Row, dict[str, _Deferred]]:
     """Apply projections to a row, and return its computed and its deferred columns."""
@@ -107,7 +111,7 @@ def _projected(
                 still_deferred[name] = member
                 continue
             names = sorted(variables_in(item))
-            _compute(g, names, row, deferred)
+            _compute_deferred(g, names, row, deferred)
             if not isinstance(item, Variable) and _may_defer(item, row):
                 still_deferred[name] = _Deferred(
                     item, {variable: row[variable] for variable in names}
@@ -144,7 +148,9 @@ def _member_of_deferred(item: Expression, deferred: dict[str, _Deferred]) -> _De
     return _Deferred(member, deferred_map.row)
 
 
-def _compute(g: Generator, names: Iterable[str], row: Row, deferred: dict[str, _Deferred]) -> None:
+def _compute_deferred(
+    g: Generator, names: Iterable[str], row: Row, deferred: dict[str, _Deferred]
+) -> None:
     """Generate code for the deferred columns among ``names``, and move them into the row."""
     for name in names:
         if name in deferred:
@@ -159,7 +165,7 @@ def _may_defer(expression: Expression, row: Row) -> bool:
     return is_read and not can_fail(expression, entities)
 
 
-def _is_past(rows: list[tuple[Any, ...]], presorted: tuple[int, ...], wanted: int) -> bool:
+def _is_past_limit(rows: list[tuple[Any, ...]], presorted: tuple[int, ...], wanted: int) -> bool:
     """Whether the last row sorts after the first ``wanted`` rows by the presorted columns."""
     if not wanted or len(rows) <= wanted:
         return not wanted

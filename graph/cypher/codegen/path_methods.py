@@ -1,6 +1,10 @@
 """Generates the code for plan nodes whose operators avoid enumerating paths.
 
 A generated function only handles few paths, so it simply enumerates them.
+
+Such a node is a *path method* (``plan/path_methods.py``). Its ``listing`` is the plain expansion
+that it replaces. Each function here rebuilds that plain plan, and ``g.rows`` generates its code.
+``stacked(steps, input)`` puts plan steps on top of an input.
 """
 
 from contextlib import AbstractContextManager
@@ -12,7 +16,9 @@ from rayft.graph.cypher.plan.walk import chain_of, stacked
 from rayft.graph.cypher.syntax import Expression, Literal, Variable
 
 
-def _listed(g: Generator, plan: p.PathMethod, enclosing: Enclosing) -> AbstractContextManager[Row]:
+def _enumerate_paths(
+    g: Generator, plan: p.PathMethod, enclosing: Enclosing
+) -> AbstractContextManager[Row]:
     """Generate the plain expansion of a path method. Each row then stands for one path."""
     rows = stacked([plan.listing], plan.input)
     if isinstance(plan, p.PathSummary):
@@ -39,7 +45,7 @@ def _common_ends(
 
 PRODUCERS = {
     p.CommonEnds: _common_ends,
-    p.BestPaths: _listed,
+    p.BestPaths: _enumerate_paths,
     p.OnCycle: _on_cycle,
-    p.PathSummary: _listed,
+    p.PathSummary: _enumerate_paths,
 }

@@ -7,6 +7,11 @@ A function that takes the ``Generator`` ``g`` appends code to it. Most are *prod
 managers that open the loops of a plan node, and yield the variables of its row (``generator.py``).
 The other functions are called by the generated code. A *piece* is a batch of rows of a large write
 (``pieces.py``).
+
+``PRODUCERS`` maps each plan node to its function. For example, ``(a)-[r]->(b)`` becomes in essence
+``for r, b in zip(*expander(a))``, where an *expander* returns the ids of a node's relationships and
+neighbours. ``plan.into`` means that the target node is already bound. ``plan.distinct_from`` names
+the relationships that the pattern has already used.
 """
 
 from collections.abc import Iterator, Sequence
@@ -54,13 +59,13 @@ def _direction_and_types(plan: Any) -> tuple[str, tuple[str, ...] | None]:
     return DIRECTIONS[plan.direction], plan.types or None
 
 
-def _bound(row: Row, *columns: tuple[str | None, Value]) -> Row:
+def _with_columns(row: Row, *columns: tuple[str | None, Value]) -> Row:
     """Add columns to a row, leaving out those without a name."""
     return {**row, **{name: value for name, value in columns if name is not None}}
 
 
 @contextmanager
-def _step(
+def _loop_over_relationships(
     g: Generator, plan: Any, node: str, stops: tuple[str, ...] = (), *, only_ends: bool = False
 ) -> Iterator[tuple[str, str]]:
     """Generate a loop over a node's relationships. Yield its (relationship, neighbour) variables.
@@ -78,7 +83,7 @@ def _step(
         yield relationship, neighbour
 
 
-def _unused(g: Generator, relationship: str, names: Sequence[str], row: Row) -> list[str]:
+def _uniqueness_tests(g: Generator, relationship: str, names: Sequence[str], row: Row) -> list[str]:
     """Return Python conditions that ``relationship`` is in none of the columns ``names``."""
     return [
         f"{relationship} != {row[name].code}"
@@ -112,13 +117,15 @@ def _expand_all(g: Generator, plan: p.Expand, enclosing: Enclosing) -> Iterator[
         only_ends = plan.relationship is None and not plan.distinct_from
         with (
             g.where_present(source),
-            _step(g, plan, source.code, enclosing.stops, only_ends=only_ends) as (
+            _loop_over_relationships(
+                g, plan, source.code, enclosing.stops, only_ends=only_ends
+            ) as (
                 relationship,
                 neighbour,
             ),
-            g.where(*_unused(g, relationship, plan.distinct_from, row)),
+            g.where(*_uniqueness_tests(g, relationship, plan.distinct_from, row)),
         ):
-            yield _bound(
+            yield _with_columns(
                 row,
                 (plan.relationship, _relationship(relationship)),
                 (plan.target, _node(neighbour)),
@@ -138,15 +145,15 @@ def expand_by_value(
     tests = [each.predicate for each in above if type(each) is p.Filter and not is_recheck(each)]
     if not isinstance(step, p.Expand) or is_random(tuple(tests)):
         return None
-    new = bound_by(step)
+    new_variables = bound_by(step)
     # Maps (whether the property is of the neighbour and not the relationship, key) to its value.
     equal: dict[tuple[bool, str], Expression] = {}
     for side, value in chain(*map(equal_sides, tests)):
         match side:
-            case Property(Variable(name), key) if name in new:
-                if new.isdisjoint(free_variables(value)):
+            case Property(Variable(name), key) if name in new_variables:
+                if new_variables.isdisjoint(free_variables(value)):
                     equal[name == step.target, key] = value
-    return _by_value(g, step, equal, tests, enclosing) if equal else None
+    return _lookup_by_value(g, step, equal, tests, enclosing) if equal else None
 
 
 def _without_memo(plan: p.Filter) -> p.Plan:
@@ -159,7 +166,7 @@ def _without_memo(plan: p.Filter) -> p.Plan:
 
 
 @contextmanager
-def _by_value(
+def _lookup_by_value(
     g: Generator,
     plan: p.Expand,
     equal: dict[tuple[bool, str], Expression],
@@ -180,9 +187,9 @@ def _by_value(
         find = NeighbourTables.candidates_between if plan.into else NeighbourTables.candidates
         pairs = g.assign(g.call(find, tables, *[node.code for node in nodes], values))
         blocks.enter_context(g.loop(f"{relationship}, {neighbour}", pairs, enclosing.stops, pairs))
-        blocks.enter_context(g.where(*_unused(g, relationship, plan.distinct_from, row)))
+        blocks.enter_context(g.where(*_uniqueness_tests(g, relationship, plan.distinct_from, row)))
         target = None if plan.into else plan.target
-        extended_row = _bound(
+        extended_row = _with_columns(
             row, (plan.relationship, _relationship(relationship)), (target, _node(neighbour))
         )
         for test in tests:
@@ -205,20 +212,20 @@ def _expand_into(g: Generator, plan: p.Expand, enclosing: Enclosing) -> Iterator
             g.charge(f"({looked_at} >> 4) + {_EXPAND_STEPS}")
             with (
                 g.loop(relationship, relationships, enclosing.stops),
-                g.where(*_unused(g, relationship, plan.distinct_from, row)),
+                g.where(*_uniqueness_tests(g, relationship, plan.distinct_from, row)),
             ):
-                yield _bound(row, (plan.relationship, _relationship(relationship)))
+                yield _with_columns(row, (plan.relationship, _relationship(relationship)))
 
 
 @contextmanager
 def _degree(g: Generator, plan: p.Degree, enclosing: Enclosing) -> Iterator[Row]:
     with g.rows(plan.input, enclosing) as row:
         source = g.entity(row[plan.source], Kind.NODE)
-        way = ", ".join(map(g.constant, _direction_and_types(plan)))
+        direction_and_types = ", ".join(map(g.constant, _direction_and_types(plan)))
         g.charge(_EXPAND_STEPS)
-        count = g.assign(
-            f"{g.unless_null(f'graph.node_degree({source.code}, {way})', source)} or 0"
-        )
+        degree = f"graph.node_degree({source.code}, {direction_and_types})"
+        count = g.assign(f"{g.unless_null(degree, source)} or 0")
+        # Unless the plan wants every row, drop those whose count is 0.
         with g.where(*([] if plan.every else [count])):
             yield {**row, plan.name: Value(count, nullable=False)}
 
@@ -237,7 +244,7 @@ def _ends_of_relationship(
     with g.rows(plan.input, enclosing) as row:
         relationship = g.entity(row[plan.variable], Kind.RELATIONSHIP)
         pairs = g.call(
-            _ends, "graph", relationship.code, *map(g.constant, _direction_and_types(plan))
+            _matching_ends, "graph", relationship.code, *map(g.constant, _direction_and_types(plan))
         )
         source = g.local()
         target = g.local()
@@ -250,13 +257,13 @@ def _ends_of_relationship(
             yield {**row, **{name: _node(end) for name, bound, end in ends if not bound}}
 
 
-def _ends(
+def _matching_ends(
     graph: GraphReads, relationship: int | None, direction: str, types: tuple[str, ...] | None
 ) -> list[tuple[int, int]]:
     """The (left node, right node) pairs with which a relationship matches a pattern."""
     if relationship is None or not graph.has_relationship(relationship):
         return []
-    type_name, source, target = _entry(graph, relationship)
+    type_name, source, target = _type_and_ends(graph, relationship)
     if types is not None and type_name not in types:
         return []
     if direction == "both" and source != target:
@@ -278,7 +285,7 @@ def _expand_ends(g: Generator, plan: p.ExpandEnds, enclosing: Enclosing) -> Iter
             walked: list[str] = []
             with ExitStack() as hops:
                 for hop in plan.hops:
-                    relationship, node = hops.enter_context(_step(g, hop, node))
+                    relationship, node = hops.enter_context(_loop_over_relationships(g, hop, node))
                     hops.enter_context(
                         g.where(*[f"{relationship} != {walked[i]}" for i in hop.others])
                     )
@@ -295,14 +302,17 @@ def _variable_expand(
     reads_path_so_far = plan.test is not None and {p.WALKED, p.WEIGHT} & variables_in(plan.test)
     if reads_path_so_far or plan.mode is PathMode.ACYCLIC:
         return embedded(g, plan, enclosing)
-    return _of_variable_length(g, plan, enclosing)
+    return _variable_length_search(g, plan, enclosing)
 
 
 @contextmanager
-def _of_variable_length(
+def _variable_length_search(
     g: Generator, plan: p.VariableExpand, enclosing: Enclosing
 ) -> Iterator[Row]:
-    search = _reached if plan.reach and plan.minimum <= 1 and plan.ends_like_walks else _trails
+    # If only the end nodes matter, visit each node once instead of enumerating the paths.
+    search = (
+        _reachable_nodes if plan.reach and plan.minimum <= 1 and plan.ends_like_walks else _trails
+    )
     with g.rows(plan.input, enclosing) as row:
         source = g.entity(row[plan.source], Kind.NODE)
         exists = [f"graph.has_node({source.code})"] if plan.minimum == 0 else []
@@ -322,9 +332,10 @@ def _allowed_steps(
 ) -> Iterator[tuple[str, str]]:
     """Generate a loop over the relationships that may extend a path ending at ``node``."""
     with (
-        _step(g, plan, node) as (relationship, neighbour),
-        g.where(*_unused(g, relationship, plan.distinct_from, row)),
+        _loop_over_relationships(g, plan, node) as (relationship, neighbour),
+        g.where(*_uniqueness_tests(g, relationship, plan.distinct_from, row)),
     ):
+        # ``plan.test`` reads the relationship and its two nodes under these reserved names.
         left, right = (neighbour, node) if plan.reverse else (node, neighbour)
         step = {
             **row,
@@ -336,7 +347,7 @@ def _allowed_steps(
             yield relationship, neighbour
 
 
-def _may_go_on(
+def _extension_conditions(
     g: Generator, plan: p.VariableExpand, hops: str, stops: tuple[str, ...]
 ) -> list[str]:
     """Return the Python conditions under which a path of length ``hops`` is extended further."""
@@ -370,7 +381,7 @@ def _trails(
                 added[plan.relationship] = Value(g.assign(references), nullable=False)
             yield node, added
         with (
-            g.where(*_may_go_on(g, plan, f"len({trail})", stops)),
+            g.where(*_extension_conditions(g, plan, f"len({trail})", stops)),
             _allowed_steps(g, plan, row, node) as (relationship, neighbour),
             g.where(*([] if plan.mode is PathMode.WALK else [f"{relationship} not in {trail}"])),
         ):
@@ -382,7 +393,7 @@ def _references(relationships: Sequence[int]) -> list[RelationshipRef]:
 
 
 @contextmanager
-def _reached(
+def _reachable_nodes(
     g: Generator, plan: p.VariableExpand, row: Row, source: str, stops: tuple[str, ...]
 ) -> Iterator[tuple[str, Row]]:
     """Generate a breadth-first search that yields each node once, ordered by distance and id."""
@@ -391,12 +402,13 @@ def _reached(
     node = g.local()
     seen = g.assign(f"{{{source}}}" if plan.minimum == 0 else "set()")
     with g.block(f"while {level}"):
+        # With a minimum length of 1, the first level, which is the source itself, is no result.
         with g.where(*([hops] if plan.minimum else [])), g.loop(node, level, stops):
-            yield node, _bound({}, (plan.length, Value(hops, nullable=False)))
+            yield node, _with_columns({}, (plan.length, Value(hops, nullable=False)))
         next_level = g.assign("set()")
         here = g.local()
         with (
-            g.where(*_may_go_on(g, plan, hops, stops)),
+            g.where(*_extension_conditions(g, plan, hops, stops)),
             g.plain_loop(here, level),
             _allowed_steps(g, plan, row, here) as (_, neighbour),
         ):
@@ -414,23 +426,25 @@ def _build_path(g: Generator, plan: p.BuildPath, enclosing: Enclosing) -> Iterat
     with g.rows(plan.input, enclosing) as row:
         nodes = [g.entity(row[name], Kind.NODE).code for name in plan.nodes]
         steps = [g.boxed(row[name]) for name in plan.relationships]
-        path = g.assign(g.call(_path, "run", f"[{', '.join(nodes)}]", f"[{', '.join(steps)}]"))
-        once = f"({path} is None or len(set({path}.nodes)) == len({path}.nodes))"
-        with g.where(*([once] if plan.acyclic else [])):
+        path = g.assign(
+            g.call(_path_from_parts, "run", f"[{', '.join(nodes)}]", f"[{', '.join(steps)}]")
+        )
+        has_no_repeated_node = f"({path} is None or len(set({path}.nodes)) == len({path}.nodes))"
+        with g.where(*([has_no_repeated_node] if plan.acyclic else [])):
             yield {**row, plan.variable: Value(path)}
 
 
-def _entry(graph: GraphReads, relationship: int) -> tuple[str, int, int]:
+def _type_and_ends(graph: GraphReads, relationship: int) -> tuple[str, int, int]:
     entry = graph.relationship_entry(relationship)
     assert entry is not None, "the relationship has just been found"
     return entry
 
 
-def _path(run: FunctionRun, nodes: list[int | None], steps: list[Any]) -> PathRef | None:
+def _path_from_parts(run: FunctionRun, nodes: list[int | None], steps: list[Any]) -> PathRef | None:
     """Build a path at run time. Each of ``steps`` is a relationship, or a list of them."""
-    listed = [reference.id for step in steps if type(step) is list for reference in step]
-    run.spend(2 + len(listed))
-    ends = {each: _entry(run.graph, each)[1:] for each in listed}
+    listed_ids = [reference.id for step in steps if type(step) is list for reference in step]
+    run.spend(2 + len(listed_ids))
+    ends = {each: _type_and_ends(run.graph, each)[1:] for each in listed_ids}
     return path_through(nodes, steps, ends)
 
 
@@ -470,7 +484,7 @@ def _one_shortest(g: Generator, plan: p.ShortestPath, enclosing: Enclosing) -> I
                 g.fall_back_if(f"type({count}) is not int or {count} != 1")
                 g.fall_back_if(f"{path} is not None and not {long_enough}")
             with g.where(f"{path} is not None", long_enough):
-                output_row = _bound(row, (plan.path, Value(path, nullable=False)))
+                output_row = _with_columns(row, (plan.path, Value(path, nullable=False)))
                 if plan.relationship is not None:
                     references = g.assign(g.call(_references, f"{path}.relationships"))
                     output_row[plan.relationship] = Value(references, nullable=False)

@@ -3,6 +3,10 @@
 Such a batch is called a *piece*. The function writes to an overlay, whose changes become one step
 of the statement. Only counted work, and not time, decides whether a piece falls back to the
 operators. So a statement that is replayed allocates the same ids.
+
+``operators/writes/generated_rows.py`` calls ``run_piece`` for a write that must run one row after
+another. An *overlay* holds changes on top of a version of the graph. To *fall back* is to drop the
+overlay, so that the vectorized operators run these rows instead.
 """
 
 from collections.abc import Callable
@@ -88,7 +92,7 @@ def run_piece(write: GeneratedRows, execution: Execution, rows: Chunk) -> Chunk 
         )
         try:
             with writer.calls.kept_if_raised(context), ChargedLists(NoHubs()):
-                origins, values = program.function(run, overlay, parameters)
+                input_row_numbers, values = program.function(run, overlay, parameters)
         except GIVEN_UP:
             return None
         finally:
@@ -102,7 +106,9 @@ def run_piece(write: GeneratedRows, execution: Execution, rows: Chunk) -> Chunk 
         context.deleted_relationships.add({id: overlay.relationship_entry(id) for id in deleted})
     step = in_columns(writer.root, changes, writer.is_restricted, overlay.has_new_names)
     writer.apply(step, counters)
-    return pick(rows, np.array(origins, dtype=np.int64), chunk_of(program.added, values).columns)
+    return pick(
+        rows, np.array(input_row_numbers, dtype=np.int64), chunk_of(program.added, values).columns
+    )
 
 
 def _are_alive(rows: Chunk, context: Context) -> bool:
@@ -149,7 +155,7 @@ def _generate(write: GeneratedRows, kinds: dict[str, Kind]) -> _PieceProgram:
     """Generate the function that runs a write for input columns of these ``kinds``."""
     plan = replace(write.plan, input=p.Argument())
     g = new_generator(plan, write.procedures, write.functions, is_piece=True)
-    origins = g.assign("[]")
+    input_row_numbers = g.assign("[]")
     values = g.assign("[]")
     number = g.local()
     input_row = {name: Value(g.local(), kind) for name, kind in kinds.items()}
@@ -159,8 +165,8 @@ def _generate(write: GeneratedRows, kinds: dict[str, Kind]) -> _PieceProgram:
         g.rows(plan, Enclosing(input_row)) as row,
     ):
         added = {name: value for name, value in row.items() if value != input_row.get(name)}
-        g.line(f"{origins}.append({number})")
+        g.line(f"{input_row_numbers}.append({number})")
         g.line(f"{values}.append({tuple_of(value.code for value in added.values())})")
-    g.line(f"return {origins}, {values}")
+    g.line(f"return {input_row_numbers}, {values}")
     columns = {name: v.kind if v.kind in ENTITIES else None for name, v in added.items()}
     return _PieceProgram(g.function(), columns, break_even_steps(plan))

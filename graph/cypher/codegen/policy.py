@@ -7,6 +7,10 @@ keeps a statement whose runs are mostly large from trying again and again.
 
 These decisions depend on counted work. A generated function returns the same results as the
 operators, so the choice only affects speed.
+
+A *step* is one loop iteration of generated code. The *operators* are the vectorized implementation
+of the same plan. A plan has one ``Generated``: the engine calls its ``program`` method for each
+run, and then ``run`` if that gave a function.
 """
 
 from __future__ import annotations
@@ -133,7 +137,7 @@ class Generated:
         self._break_even = break_even_steps(plan)
         if (
             policy.adaptive
-            and _most_rows(plan) > _ESTIMATE_SLACK * policy.overrun * self._break_even
+            and _largest_row_estimate(plan) > _ESTIMATE_SLACK * policy.overrun * self._break_even
         ):
             return
         try:
@@ -183,7 +187,7 @@ def _fixed_steps(plan: p.Plan) -> int:
     return _OPERATOR_STEPS.get(type(plan), _READ_OPERATOR_STEPS)
 
 
-def _most_rows(plan: p.Plan) -> float:
+def _largest_row_estimate(plan: p.Plan) -> float:
     """The largest row estimate among the plan nodes that are sure to run to their end."""
     most = 0.0
     stack = [(plan, False)]

@@ -2,6 +2,11 @@
 
 Each function here is the *producer* of one kind of plan node (``generator.py``). The generated code
 handles one row at a time, with the same results as the vectorized operators.
+
+A producer is a context manager. It appends loops and conditions to the ``Generator`` ``g``, and
+yields a ``Row``, which maps column names to variables of the generated code. So ``WHERE n.age > 3``
+becomes an ``if`` inside the loops of its input, and the next node's code goes inside that ``if``.
+``FallbackError`` abandons the run, and leaves the statement to the operators.
 """
 
 from collections.abc import Iterator
@@ -29,11 +34,11 @@ def _argument(g: Generator, plan: p.Argument, enclosing: Enclosing) -> Iterator[
 def _filter(g: Generator, plan: p.Filter, enclosing: Enclosing) -> AbstractContextManager[Row]:
     """Generate a filter, or a lookup by value that also replaces the scan or expansion below."""
     by_value = scan_by_value(g, plan, enclosing) or expand_by_value(g, plan, enclosing)
-    return by_value or _tested(g, plan, enclosing)
+    return by_value or _plain_filter(g, plan, enclosing)
 
 
 @contextmanager
-def _tested(g: Generator, plan: p.Filter, enclosing: Enclosing) -> Iterator[Row]:
+def _plain_filter(g: Generator, plan: p.Filter, enclosing: Enclosing) -> Iterator[Row]:
     with g.rows(plan.input, enclosing) as row, g.where(condition(g, plan.predicate, row)):
         yield row
 
@@ -53,6 +58,7 @@ def _prune(g: Generator, plan: p.Prune, enclosing: Enclosing) -> Iterator[Row]:
 
 @contextmanager
 def _recall(g: Generator, plan: p.Recall, enclosing: Enclosing) -> Iterator[Row]:
+    """Put columns of the outer row back into the current row."""
     with g.rows(plan.input, enclosing) as row:
         yield {**row, **{name: enclosing.argument[name] for name in plan.names}}
 
@@ -110,10 +116,10 @@ def _distinct(g: Generator, plan: p.Distinct, enclosing: Enclosing) -> Iterator[
 
 def row_count(g: Generator, expression: Expression) -> str:
     """Generate code for the value of a SKIP or LIMIT, and return its variable."""
-    return g.assign(g.call(_count, evaluate_boxed(g, expression, {})))
+    return g.assign(g.call(_checked_row_count, evaluate_boxed(g, expression, {})))
 
 
-def _count(value: Any) -> int:
+def _checked_row_count(value: Any) -> int:
     if type(value) is not int or value < 0:
         raise FallbackError
     return value
@@ -131,8 +137,9 @@ def _limit(g: Generator, plan: p.Limit, enclosing: Enclosing) -> Iterator[Row]:
     inner = enclosing if remaining is None else enclosing.until(f"not {remaining}")
     # Stopping early loses no writes, because a write clause finishes before its first output row.
     with g.where(*([] if plan.exhaust else has_room)), g.rows(plan.input, inner) as row:
-        skipped = [] if skip is None else [f"({skip} := {skip} - 1) < 0"]
-        with g.where(*skipped, *(has_room if plan.exhaust else [])):
+        # This condition is false for the first ``skip`` rows.
+        is_past_skip = [] if skip is None else [f"({skip} := {skip} - 1) < 0"]
+        with g.where(*is_past_skip, *(has_room if plan.exhaust else [])):
             if remaining is not None:
                 g.line(f"{remaining} -= 1")
             yield row

@@ -6,6 +6,10 @@ checks the deadline, and aborts a run that has turned out to be too large.
 
 A run changes nothing that others see, so it can be aborted at any moment by raising
 ``FallbackError``. The operators then run the statement from its beginning.
+
+The generated function gets a ``FunctionRun`` as its argument ``run`` (``source.py``). To *fall
+back* is to abort in this way. A *piece* is a batch of rows of a large write (``pieces.py``), and a
+*hub* is a node with very many relationships.
 """
 
 from collections.abc import Callable, Sized
@@ -103,7 +107,7 @@ class FunctionRun(Struct, eq=False):
     _context: Context | None = None
     _work: Work | None = None
     # The time of the first call of ``take_time``.
-    _begun: float | None = None
+    _started_at: float | None = None
 
     def __post_init__(self) -> None:
         if self._limits.memory_bytes_max < self._steps_max * _STEP_BYTES:
@@ -160,9 +164,9 @@ class FunctionRun(Struct, eq=False):
         self.check_limits()
         clock = self._limits.clock
         if clock is not None:
-            if self._begun is None:
-                self._begun = clock()
-            elif clock() - self._begun > _SECONDS_MAX:
+            if self._started_at is None:
+                self._started_at = clock()
+            elif clock() - self._started_at > _SECONDS_MAX:
                 raise FallbackError
 
     def spend(self, steps: int) -> None:
@@ -220,15 +224,15 @@ class FunctionRun(Struct, eq=False):
         if types == _NODES:
             self.spend(_ENTITY_STEPS * len(values))
             return list(map(self.graph.node, map(_id_of, values)))
-        return list(map(self._exported, values))
+        return list(map(self._export_value, values))
 
-    def _exported(self, value: Any) -> Any:
+    def _export_value(self, value: Any) -> Any:
         cls = type(value)
         if cls is NodeRef:
             self.spend(_ENTITY_STEPS)
             return self.graph.node(value.id)
         if cls is dict or cls is list or cls is tuple:
-            return self._nested(value)
+            return self._export_members(value)
         if cls is RelationshipRef:
             self.spend(_ENTITY_STEPS)
             return self.graph.relationship(value.id)
@@ -240,13 +244,13 @@ class FunctionRun(Struct, eq=False):
             refuse_wide(value, "returned")
         return value
 
-    def _nested(self, value: Any) -> Any:
+    def _export_members(self, value: Any) -> Any:
         """Convert the members of a list or map for the client."""
         work = self.work
         work.enter(len(value))
         is_map = type(value) is dict
         if not _SCALARS.issuperset(map(type, value.values() if is_map else value)):
-            export = self._exported
+            export = self._export_value
             if is_map:
                 value = {k: v if type(v) in _SCALARS else export(v) for k, v in value.items()}
             else:

@@ -2,6 +2,11 @@
 
 Each function here is the *producer* of one kind of plan node (``generator.py``). In a batch of rows
 of a large write (``pieces.py``), a scan with equalities becomes a lookup in a hash table.
+
+A producer appends loops to the ``Generator`` ``g``, and yields the variables of its row. So ``MATCH
+(n:Person {id: $id})`` with an index becomes in essence ``for n in seek((id,))``. Functions that
+take ``run`` instead are called by the generated code. A batch of a large write is called a *piece*,
+and a *step* is the unit in which a run's work is limited.
 """
 
 from collections.abc import Iterator
@@ -39,16 +44,16 @@ _SEEK_STEPS = 3
 
 
 @contextmanager
-def _each(
+def _loop_over_ids(
     g: Generator, plan: Any, row: Row, ids: str, enclosing: Enclosing, *, sized: bool
 ) -> Iterator[Row]:
     """Generate a loop over ``ids``, and yield the row with ``plan.variable`` bound to the id."""
     entity = plan.entity if isinstance(plan, (*p.LOOKUPS, p.AccessUnion)) else NODE
     kind = Kind.NODE if entity == NODE else Kind.RELATIONSHIP
-    found = Value(g.local(), kind, nullable=False)
+    entity_id = Value(g.local(), kind, nullable=False)
     items = ids if ids.isidentifier() else g.assign(ids)
-    with g.loop(found.code, items, enclosing.stops, items if sized else None):
-        yield {**row, plan.variable: found}
+    with g.loop(entity_id.code, items, enclosing.stops, items if sized else None):
+        yield {**row, plan.variable: entity_id}
 
 
 @contextmanager
@@ -58,7 +63,7 @@ def _node_scan(
     label = g.constant(plan.label if isinstance(plan, p.NodeLabelScan) else None)
     with g.rows(plan.input, enclosing) as row:
         ids = f"graph.each_node({label})"
-        with _each(g, plan, row, ids, enclosing, sized=False) as found:
+        with _loop_over_ids(g, plan, row, ids, enclosing, sized=False) as found:
             if g.is_piece:
                 g.charge(_OVERLAY_SCAN_STEPS)
             yield found
@@ -90,17 +95,20 @@ def scan_by_value(
         tests = [*map(partial(Binary, "="), plan.right_keys, plan.left_keys), *tests]
     if is_random(tuple(tests)):
         return None
+    # Collect the tests of the form ``n.key = value``, where the value does not depend on ``n``.
     equal: dict[str, Expression] = {}
     for side, value in chain(*map(equal_sides, tests)):
         match side:
             case Property(Variable(scan.variable), key):
                 if scan.variable not in free_variables(value):
                     equal[key] = value
-    return _by_value(g, replace(scan, input=source), equal, tests, enclosing) if equal else None
+    return (
+        _lookup_by_value(g, replace(scan, input=source), equal, tests, enclosing) if equal else None
+    )
 
 
 @contextmanager
-def _by_value(
+def _lookup_by_value(
     g: Generator,
     scan: p.AllNodesScan | p.NodeLabelScan,
     equal: dict[str, Expression],
@@ -113,7 +121,9 @@ def _by_value(
     with g.rows(scan.input, enclosing) as row, ExitStack() as blocks:
         values = tuple_of([evaluate_boxed(g, value, row) for value in equal.values()])
         ids = f"graph.nodes_with({names}, {values}, run.take_time)"
-        candidate_row = blocks.enter_context(_each(g, scan, row, ids, enclosing, sized=True))
+        candidate_row = blocks.enter_context(
+            _loop_over_ids(g, scan, row, ids, enclosing, sized=True)
+        )
         g.charge(_OVERLAY_SCAN_STEPS)
         for test in tests:
             blocks.enter_context(g.where(condition(g, test, candidate_row)))
@@ -129,12 +139,12 @@ def dynamic_label_scan(
     with g.rows(plan.input, enclosing) as row:
         labels = g.call(given_names, evaluate_boxed(g, plan.names, row))
         values = [f"{g.constant(key)}: {evaluate_boxed(g, v, row)}" for key, v in plan.values]
-        ids = g.call(_labelled, "run", finders, labels, f"{{{', '.join(values)}}}")
-        with _each(g, plan, row, ids, enclosing, sized=True) as found:
+        ids = g.call(_nodes_with_labels, "run", finders, labels, f"{{{', '.join(values)}}}")
+        with _loop_over_ids(g, plan, row, ids, enclosing, sized=True) as found:
             yield found
 
 
-def _labelled(
+def _nodes_with_labels(
     run: FunctionRun, finders: dict[Any, Any], labels: tuple[str, ...], values: dict[str, Any]
 ) -> list[int]:
     """The nodes with ``labels`` that may have ``values``. ``finders`` caches how to find them."""
@@ -170,7 +180,7 @@ def _index_seek(g: Generator, plan: p.IndexSeek, enclosing: Enclosing) -> Iterat
         ids = g.assign(f"{seek}({values})")
         if not plan.unique:
             g.line(f"run.spend(len({ids}) >> 1)")
-        with _each(g, plan, row, ids, enclosing, sized=not plan.unique) as found:
+        with _loop_over_ids(g, plan, row, ids, enclosing, sized=not plan.unique) as found:
             yield found
 
 
@@ -178,12 +188,12 @@ def _index_seek(g: Generator, plan: p.IndexSeek, enclosing: Enclosing) -> Iterat
 def _index_in(g: Generator, plan: p.IndexIn, enclosing: Enclosing) -> Iterator[Row]:
     seek = g.accessor("seeker", plan.entity, plan.label, (plan.key,))
     with g.rows(plan.input, enclosing) as row:
-        ids = g.call(_sought, "run", seek, evaluate_boxed(g, plan.values, row))
-        with _each(g, plan, row, ids, enclosing, sized=True) as found:
+        ids = g.call(_seek_each, "run", seek, evaluate_boxed(g, plan.values, row))
+        with _loop_over_ids(g, plan, row, ids, enclosing, sized=True) as found:
             yield found
 
 
-def _sought(run: FunctionRun, seek: Any, values: Any) -> list[int]:
+def _seek_each(run: FunctionRun, seek: Any, values: Any) -> list[int]:
     """Look each of ``values`` up in an index, and return the distinct ids in ascending order."""
     all_ids: set[int] = set()
     run.expect(range(_SEEK_STEPS * len(as_list(values))))
@@ -201,7 +211,7 @@ def _index_range(g: Generator, plan: p.IndexRange, enclosing: Enclosing) -> Iter
         values = tuple_of([evaluate_boxed(g, value, row) for value in plan.given])
         g.charge(2 * _SEEK_STEPS)
         ids = f"graph.index_walk({index}, {g.constant(plan.shape)}, {values})"
-        with _each(g, plan, row, ids, enclosing, sized=False) as found:
+        with _loop_over_ids(g, plan, row, ids, enclosing, sized=False) as found:
             yield found
 
 
@@ -210,12 +220,12 @@ def _id_seek(g: Generator, plan: p.IdSeek, enclosing: Enclosing) -> Iterator[Row
     with g.rows(plan.input, enclosing) as row:
         value = evaluate_boxed(g, plan.value, row)
         values = g.call(as_list, value) if plan.many else f"[{value}]"
-        ids = g.call(_existing, "run", values, str(plan.entity == NODE))
-        with _each(g, plan, row, ids, enclosing, sized=True) as found:
+        ids = g.call(_existing_ids, "run", values, str(plan.entity == NODE))
+        with _loop_over_ids(g, plan, row, ids, enclosing, sized=True) as found:
             yield found
 
 
-def _existing(run: FunctionRun, values: list[Any], of_nodes: bool) -> list[int]:
+def _existing_ids(run: FunctionRun, values: list[Any], of_nodes: bool) -> list[int]:
     """Return the ids of the existing entities that ``values`` give as ids or element ids."""
     run.expect(values)
     graph = run.graph
@@ -228,11 +238,12 @@ def _existing(run: FunctionRun, values: list[Any], of_nodes: bool) -> list[int]:
 @contextmanager
 def _access_union(g: Generator, plan: p.AccessUnion, enclosing: Enclosing) -> Iterator[Row]:
     with g.rows(plan.input, enclosing) as row:
+        # A dictionary serves as a set that keeps the order in which the parts found the ids.
         ids = g.assign("{}")
         for part in plan.parts:
             with g.rows(part, Enclosing(row)) as found:
                 g.line(f"{ids}[{found[plan.variable].code}] = None")
-        with _each(g, plan, row, ids, enclosing, sized=False) as found:
+        with _loop_over_ids(g, plan, row, ids, enclosing, sized=False) as found:
             yield found
 
 

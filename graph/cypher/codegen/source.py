@@ -4,6 +4,9 @@ User input never becomes part of the source text. All variable names are generat
 key, string or number from the statement is a *constant*: an entry in the function's globals, under
 a generated name. ``line`` refuses quotation marks, so a mistake in the generator cannot open a
 string literal.
+
+For example, ``assign(call(f, constant("name")))`` appends a line such as ``v1 = c1(c0)``, and
+returns ``"v1"``. ``Generator`` (``generator.py``) is the subclass that plans are generated with.
 """
 
 import re
@@ -50,14 +53,14 @@ class SourceCode:
         self._prologue: list[str] = []
         self._body: list[str] = []
         self._indents = 1
-        self._names = 0
-        self._loops = 0
+        self._local_count = 0
+        self._open_loops = 0
         self.repeats = False  # whether the next line may run several times
 
     def local(self) -> str:
         """The name of a new local variable."""
-        self._names += 1
-        return f"v{self._names}"
+        self._local_count += 1
+        return f"v{self._local_count}"
 
     def constant(self, value: Any) -> str:
         """Make a value available to the generated function, and return its name there."""
@@ -100,8 +103,8 @@ class SourceCode:
         loop = header.startswith(("for ", "while "))
         self.line(f"{header}:")
         self._indents += 1
-        self._loops += loop
-        if self._indents > _INDENTS_MAX or self._loops > _LOOPS_MAX:
+        self._open_loops += loop
+        if self._indents > _INDENTS_MAX or self._open_loops > _LOOPS_MAX:
             raise NotGeneratedError("the statement is nested too deeply")
         first = len(self._body)
         repeats = self.repeats
@@ -111,7 +114,7 @@ class SourceCode:
         if len(self._body) == first:
             self.line("pass")
         self._indents -= 1
-        self._loops -= loop
+        self._open_loops -= loop
 
     @contextmanager
     def once(self) -> Iterator[str]:

@@ -4,6 +4,10 @@ An inner plan's code is nested in the loops of the outer plan, so it can read th
 
 Most functions here are *producers*: context managers that append the loops of a plan node to the
 ``Generator`` ``g``, and yield the variables of its row (``generator.py``).
+
+``Enclosing(row, stops)`` gives an inner plan its outer row, and the conditions under which its
+loops end early. For example, ``EXISTS { ... }`` sets a flag at its first row, and that flag is the
+stop condition. ``PRODUCERS`` maps each plan node to its function.
 """
 
 from collections.abc import Iterable, Iterator
@@ -25,7 +29,7 @@ from rayft.graph.values.vector import Kind
 
 
 @contextmanager
-def _or_nulls(
+def _rows_or_nulls(
     g: Generator, inner: p.Plan, argument: Row, names: Iterable[str], stops: tuple[str, ...]
 ) -> Iterator[Row]:
     """Generate a loop over the rows of ``inner``, or over one row of nulls if it has none.
@@ -49,29 +53,31 @@ def _optional(g: Generator, plan: p.Optional, enclosing: Enclosing) -> Iterator[
     names = [name for name, _ in plan.nulls]
     with (
         g.rows(plan.input, enclosing) as row,
-        _or_nulls(g, plan.inner, row, names, enclosing.stops) as found,
+        _rows_or_nulls(g, plan.inner, row, names, enclosing.stops) as found,
     ):
         yield {**row, **found}
 
 
 def _exists(g: Generator, inner: p.Plan, argument: Row) -> str:
     """Generate code that runs ``inner`` up to its first row. Return the boolean's variable."""
-    found = g.assign("False")
-    with g.rows(inner, Enclosing(argument, (found,))):
-        g.line(f"{found} = True")
-    return found
+    has_row = g.assign("False")
+    with g.rows(inner, Enclosing(argument, (has_row,))):
+        g.line(f"{has_row} = True")
+    return has_row
 
 
 @contextmanager
 def _semi_apply(g: Generator, plan: p.SemiApply, enclosing: Enclosing) -> Iterator[Row]:
+    """Generate a filter on whether the inner plan has a row."""
     with g.rows(plan.input, enclosing) as row:
-        found = _exists(g, plan.inner, row)
-        with g.where(f"not {found}" if plan.negated else found):
+        has_row = _exists(g, plan.inner, row)
+        with g.where(f"not {has_row}" if plan.negated else has_row):
             yield row
 
 
 @contextmanager
 def _roll_up(g: Generator, plan: p.RollUp, enclosing: Enclosing) -> Iterator[Row]:
+    """Generate a column that sums up the inner plan's rows: as EXISTS, a count or a list."""
     with g.rows(plan.input, enclosing) as row:
         if plan.mode == "exists":
             value = Value(_exists(g, plan.inner, row), Kind.BOOL, nullable=False)
@@ -114,7 +120,10 @@ def _apply(g: Generator, plan: p.Apply, enclosing: Enclosing) -> AbstractContext
 
 @contextmanager
 def _reading_apply(g: Generator, plan: p.Apply, enclosing: Enclosing) -> Iterator[Row]:
-    with g.rows(plan.input, enclosing) as row, _applied(g, plan, row, enclosing.stops) as found:
+    with (
+        g.rows(plan.input, enclosing) as row,
+        _join_inner_plan(g, plan, row, enclosing.stops) as found,
+    ):
         yield found
 
 
@@ -125,7 +134,7 @@ def _writing_apply(g: Generator, plan: p.Apply, enclosing: Enclosing) -> Iterato
     after = Buffer(g, enclosing)
     was_waiting = g.results_wait
     g.results_wait = True
-    with before.rows() as row, _applied(g, plan, row, ()) as found:
+    with before.rows() as row, _join_inner_plan(g, plan, row, ()) as found:
         after.append(found)
     g.results_wait = was_waiting
     with after.rows(enclosing.stops) as row:
@@ -133,16 +142,19 @@ def _writing_apply(g: Generator, plan: p.Apply, enclosing: Enclosing) -> Iterato
 
 
 @contextmanager
-def _applied(g: Generator, plan: p.Apply, row: Row, stops: tuple[str, ...]) -> Iterator[Row]:
+def _join_inner_plan(
+    g: Generator, plan: p.Apply, row: Row, stops: tuple[str, ...]
+) -> Iterator[Row]:
     """Generate an inner plan, and yield the outer row joined with each of its rows."""
     argument = {name: row[name] for name in plan.imports}
     names = [name for name, _ in plan.names]
+    # A unit subquery has no RETURN. It runs for its writes, and the outer row continues once.
     if plan.unit:
         with g.rows(plan.inner, Enclosing(argument)):
             pass
         yield row
     elif plan.optional:
-        with _or_nulls(g, plan.inner, argument, names, stops) as found:
+        with _rows_or_nulls(g, plan.inner, argument, names, stops) as found:
             yield {**row, **found}
     else:
         with g.rows(plan.inner, Enclosing(argument, stops)) as found:

@@ -41,11 +41,11 @@ _CHANGE_STEPS = 5
 
 @contextmanager
 def _create(g: Generator, plan: p.Create, enclosing: Enclosing) -> Iterator[Row]:
-    before = g.collected(plan.input, enclosing)
-    after = Buffer(g, enclosing)
-    with before.rows() as row:
-        after.append({**row, **_created(g, plan, row, _new_properties(g, plan, row))})
-    with after.rows(enclosing.stops) as row:
+    input_rows = g.collected(plan.input, enclosing)
+    output_rows = Buffer(g, enclosing)
+    with input_rows.rows() as row:
+        output_rows.append({**row, **_create_entities(g, plan, row, _new_properties(g, plan, row))})
+    with output_rows.rows(enclosing.stops) as row:
         yield row
 
 
@@ -64,11 +64,11 @@ def _new_properties(g: Generator, plan: p.Create | p.Merge, row: Row) -> dict[st
             maps[new.variable] = evaluate_boxed(g, new.properties, row)
         else:
             value = evaluate_boxed(g, new.properties, row)
-            maps[new.variable] = g.assign(g.call(_properties, "run", value))
+            maps[new.variable] = g.assign(g.call(_checked_properties, "run", value))
     return maps
 
 
-def _properties(run: FunctionRun, value: Any) -> Mapping[str, Any]:
+def _checked_properties(run: FunctionRun, value: Any) -> Mapping[str, Any]:
     """Return the properties that a map, node or relationship gives, or fall back."""
     properties = value if type(value) is dict else map_of(value, run.graph)
     if properties is None:
@@ -77,34 +77,36 @@ def _properties(run: FunctionRun, value: Any) -> Mapping[str, Any]:
     return properties
 
 
-def _created(g: Generator, plan: p.Create | p.Merge, row: Row, maps: dict[str, str]) -> Row:
+def _create_entities(g: Generator, plan: p.Create | p.Merge, row: Row, maps: dict[str, str]) -> Row:
     """Generate code that creates the nodes and relationships for one row."""
     g.charge(_CREATE_STEPS * len(maps))
     new: Row = {}
     for node in plan.nodes:
-        labels = _names(g, node.labels, node.names, row)
+        labels = _label_names(g, node.labels, node.names, row)
         code = f"graph.create_node({labels}, {maps[node.variable]}, {isinstance(plan, p.Merge)})"
         new[node.variable] = Value(g.assign(code), Kind.NODE, nullable=False)
     for item in plan.relationships:
         ends = [g.entity({**row, **new}[name], Kind.NODE) for name in (item.source, item.target)]
-        _require(g, ends)
+        _fall_back_if_null(g, ends)
         type_name = g.constant(item.type)
         if item.name is not None:
-            type_name = g.call(one_type, _names(g, (), (item.name,), row))
+            type_name = g.call(one_type, _label_names(g, (), (item.name,), row))
         arguments = [type_name, ends[0].code, ends[1].code, maps[item.variable]]
         code = f"graph.create_relationship({', '.join(arguments)}, {isinstance(plan, p.Merge)})"
         new[item.variable] = Value(g.assign(code), Kind.RELATIONSHIP, nullable=False)
     return new
 
 
-def _require(g: Generator, values: Sequence[Value]) -> None:
+def _fall_back_if_null(g: Generator, values: Sequence[Value]) -> None:
     """Generate code that falls back if one of the values is null."""
     for value in values:
         if value.nullable:
             g.fall_back_if(f"{value.code} is None")
 
 
-def _names(g: Generator, fixed: tuple[str, ...], given: Sequence[Expression], row: Row) -> str:
+def _label_names(
+    g: Generator, fixed: tuple[str, ...], given: Sequence[Expression], row: Row
+) -> str:
     """The code of a tuple of labels: the ``fixed`` ones, then the dynamic ones from ``given``."""
     more = [g.call(given_names, evaluate_boxed(g, name, row)) for name in given]
     return " + ".join([g.constant(fixed), *more])
@@ -121,23 +123,23 @@ def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
     if any(node.names for node in plan.nodes) and not g.is_piece:
         raise NotGeneratedError("MERGE has dynamic labels")
     names = [new.variable for new in entities] + ([plan.path[0]] if plan.path else [])
-    before = g.collected(plan.input, enclosing)
-    after = Buffer(g, enclosing)
-    with before.rows() as row:
+    input_rows = g.collected(plan.input, enclosing)
+    output_rows = Buffer(g, enclosing)
+    with input_rows.rows() as row:
         # Fall back for the values that MERGE refuses, before anything is matched.
-        _require(g, [row[name] for name in plan.bound])
+        _fall_back_if_null(g, [row[name] for name in plan.bound])
         maps = _new_properties(g, plan, row)
         for each in entities:
             if each.properties is not None:
-                g.line(g.call(_refuse_unequal, maps[each.variable]))
-        for given in types:
-            g.line(g.call(one_type, _names(g, (), (given,), row)))
+                g.line(g.call(_refuse_unmatchable, maps[each.variable]))
+        for type_expression in types:
+            g.line(g.call(one_type, _label_names(g, (), (type_expression,), row)))
         result_rows = g.assign("[]")
         with g.rows(plan.match, Enclosing(row)) as match:
             g.line(f"{result_rows}.append({tuple_of(match[name].code for name in names)})")
         match_count = g.assign(f"len({result_rows})")
         with g.where(f"not {match_count}"):
-            new = _created(g, plan, row, maps)
+            new = _create_entities(g, plan, row, maps)
             if plan.path is not None:
                 ids = [
                     [g.entity({**row, **new}[n], kind).code for n in part]
@@ -154,37 +156,37 @@ def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
                 _add_read_dependencies(g, plan, {**row, **merged}, maps, match_count)
             with g.where(match_count):
                 _update_row(g, plan.on_match, {**row, **merged})
-            after.append({**row, **merged})
-    with after.rows(enclosing.stops) as row:
+            output_rows.append({**row, **merged})
+    with output_rows.rows(enclosing.stops) as row:
         yield row
 
 
 def _add_read_dependencies(
-    g: Generator, plan: p.Merge, row: Row, maps: dict[str, str], matched: str
+    g: Generator, plan: p.Merge, row: Row, maps: dict[str, str], match_count: str
 ) -> None:
     """Generate code that does for one row what ``MergeOperator._read_dependencies`` does.
 
-    ``matched`` is the variable with the number of matches. A match records the entities that were
-    found. A creation records which entities must not be duplicated.
+    ``match_count`` is the variable with the number of matches. A match records the entities that
+    were found. A creation records which entities must not be duplicated.
     """
     entities: tuple[p.CreateNode | p.CreateRelationship, ...] = (*plan.nodes, *plan.relationships)
     for each in entities:
         keys = g.call(tuple, maps[each.variable])
         # ``pattern`` is the code for: whether the entity is a node, its labels, and its keys.
         if isinstance(each, p.CreateNode):
-            pattern = "True", _names(g, each.labels, each.names, row), keys
+            pattern = "True", _label_names(g, each.labels, each.names, row), keys
             identity = None if plan.relationships else g.call(Identity, *pattern)
         else:
             pattern = "False", "()", keys
             identity = g.constant(Identity(False, (each.type,))) if plan.undirected else None
-        with g.where(matched):
+        with g.where(match_count):
             g.line(f"run.add_read_dependency({g.call(Match, *pattern, row[each.variable].code)})")
         if identity is not None:
-            with g.where(f"not {matched}"):
+            with g.where(f"not {match_count}"):
                 g.line(f"run.add_read_dependency({identity})")
 
 
-def _refuse_unequal(properties: Mapping[str, Any]) -> None:
+def _refuse_unmatchable(properties: Mapping[str, Any]) -> None:
     """Fall back if a property of a MERGE is or contains null, or is NaN, and so matches nothing."""
     for value in properties.values():
         if (kind := type(value)) is int or kind is str:
@@ -220,13 +222,13 @@ def _update_row(g: Generator, items: tuple[p.UpdateItem, ...], row: Row) -> None
                 _change_labels(g, group[0], g.entity(subject, Kind.NODE), row)
                 continue
             maps = [_new_values(g, item, row) for item in group]
-            of_node, owner = _owner(g, subject)
+            of_node, owner = _entity_kind_and_id(g, subject)
             if group[0].action == "replace":
                 with g.where(f"{g.hoisted('run.read_dependencies')} is not None"):
                     g.line(
                         f"run.add_read_dependency({g.call(replaced_properties, of_node, owner)})"
                     )
-                maps = [g.call(_replacing, "graph", of_node, owner, maps[0])]
+                maps = [g.call(_replacement_changes, "graph", of_node, owner, maps[0])]
             elif _keys_differ(group):
                 # Join the code of the one-entry maps, without their braces, into a single map.
                 maps = [f"{{{', '.join([values[1:-1] for values in maps])}}}"]
@@ -241,7 +243,7 @@ def _keys_differ(items: tuple[p.UpdateItem, ...]) -> bool:
 
 def _change_labels(g: Generator, item: p.UpdateItem, node: Value, row: Row) -> None:
     label = g.local()
-    with g.loop(label, _names(g, item.labels, item.names, row)):
+    with g.loop(label, _label_names(g, item.labels, item.names, row)):
         g.line(f"graph.set_label({node.code}, {label}, {item.action == 'add_labels'})")
 
 
@@ -252,19 +254,19 @@ def _new_values(g: Generator, item: p.UpdateItem, row: Row) -> str:
     if item.action == "property":
         return f"{{{g.constant(item.key)}: {value}}}"
     if item.action == "dynamic_property":
-        return f"{{{g.call(_key, evaluate_boxed(g, item.names[0], row))}: {value}}}"
-    values = g.assign(g.call(_properties, "run", value))
+        return f"{{{g.call(_checked_key, evaluate_boxed(g, item.names[0], row))}: {value}}}"
+    values = g.assign(g.call(_checked_properties, "run", value))
     g.charge(f"{_CHANGE_STEPS} * len({values})")
     return values
 
 
-def _key(name: Any) -> str:
+def _checked_key(name: Any) -> str:
     if type(name) is not str:
         raise FallbackError
     return name
 
 
-def _owner(g: Generator, subject: Value) -> tuple[str, str]:
+def _entity_kind_and_id(g: Generator, subject: Value) -> tuple[str, str]:
     """Return two Python expressions: whether ``subject`` is a node, and its id."""
     if subject.kind in ENTITIES:
         return str(subject.kind is Kind.NODE), subject.code
@@ -272,7 +274,7 @@ def _owner(g: Generator, subject: Value) -> tuple[str, str]:
     return f"type({subject.code}) is NodeRef", f"{subject.code}.id"
 
 
-def _replacing(
+def _replacement_changes(
     graph: GraphReads, of_node: bool, owner: int, values: Mapping[str, Any]
 ) -> dict[str, Any]:
     """The changes for ``SET n = map``: the map, with null for each property that it lacks."""
@@ -300,6 +302,7 @@ def _delete_all(run: FunctionRun, values: list[Any], detach: bool) -> None:
     """Delete the entities and paths among ``values``: first relationships, and then nodes."""
     graph = run.graph
     assert isinstance(graph, Overlay)
+    # A fast path for deleting one relationship.
     if len(values) == 1 and type(only := values[0]) is RelationshipRef:
         run.spend(_CHANGE_STEPS)
         if graph.has_relationship(only.id):
