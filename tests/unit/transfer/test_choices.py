@@ -22,8 +22,9 @@ import pytest
 
 import rayft
 from rayft.cli.terminal import Terminal
+from rayft.cli.transfer import subscriber_command
 from rayft.handle.bulk import file_import
-from rayft.option_spelling import option
+from rayft.option_spelling import Interface, option, spelling_for
 from rayft.transfer.databases.exported_denials import denials_of
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.web import upload
@@ -435,3 +436,12 @@ def test_a_command_leaves_the_messages_of_other_threads_alone(command, monkeypat
     write({"people.csv": PEOPLE})
     command("d")
     assert spellings[:2] == ["--append", "append=True"]
+
+
+def test_the_thread_of_a_subscriber_spells_options_as_its_command_does(monkeypatch) -> None:
+    spellings = []
+    job = SimpleNamespace(run=lambda: spellings.append(option("append", True)))
+    monkeypatch.setattr(subscriber_command, "_print_status", lambda *_: None)
+    with spelling_for(Interface.COMMAND):
+        subscriber_command._run_until_interrupted(job)
+    assert spellings == ["--append"]
