@@ -119,6 +119,8 @@ SCALAR_COMPARISONS: dict[str, Callable[..., bool | None]] = {
 # For two values of one of these types, each comparison gives what Python's operator gives.
 COMPARED_AS_IN_PYTHON = frozenset((int, float, str))
 _ENTITY_KINDS = (Kind.NODE, Kind.RELATIONSHIP)
+# From this number of rows, those with a null are left out before objects are compared.
+_SPARSE_ROWS_MIN = 32  # tuning only; tests vary it from 2 to 16
 
 
 class CompareNode(BinaryNode):
@@ -188,9 +190,38 @@ def compare_vectors(
         exact = (integers <= EXACT_FLOAT_INT) & (integers >= -EXACT_FLOAT_INT)
         if exact.all():
             return _compare_arrays(operator, left, right, length)
+    if length >= _SPARSE_ROWS_MIN and (_begins_with_null(left) or _begins_with_null(right)):
+        return _without_nulls(operator, left, right, length, context)
+    return _pair_by_pair(operator, left, right, length, context)
+
+
+def _begins_with_null(vector: Vector) -> bool:
+    """A quick test for a column of objects that is probably sparse, as a rare property's is."""
+    return type(vector) is Vector and vector.kind is Kind.OBJECT and vector.data[0] is None
+
+
+def _without_nulls(
+    operator: str, left: Vector, right: Vector, length: int, context: Context
+) -> Vector:
+    """Compare only the rows in which neither value is null. All others give null."""
+    rows = np.flatnonzero(np.broadcast_to(~(left.null_mask() | right.null_mask()), length))
+    truths = np.zeros(length, dtype=np.bool_)
+    valid = np.zeros(length, dtype=np.bool_)
+    if len(rows):
+        left, right = (side if len(side) == 1 else side.take(rows) for side in (left, right))
+        compared = _pair_by_pair(operator, left, right, len(rows), context)
+        truths[rows] = compared.data
+        valid[rows] = ~compared.null_mask()
+    return Vector(Kind.BOOL, truths, valid)
+
+
+def _pair_by_pair(
+    operator: str, left: Vector, right: Vector, length: int, context: Context
+) -> Vector:
+    """Compare the values of each row as Python objects."""
     scalar = SCALAR_COMPARISONS[operator]
     pairs = zip(boxed(left, length), boxed(right, length), strict=True)
-    if a_kind is b_kind:  # both may be lists or maps
+    if left.kind is right.kind:  # both may be lists or maps
         check = context.deadline_check
         return bool_vector([scalar(a, b, Work(check)) for a, b in paced(pairs, context)])
     return bool_vector([scalar(a, b) for a, b in paced(pairs, context)])

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from neo4j.time import Date, DateTime
 
 from rayft.graph.cypher.expressions import element_ids
-from rayft.graph.cypher.expressions.comparison import SCALAR_COMPARISONS
+from rayft.graph.cypher.expressions.comparison import SCALAR_COMPARISONS, compare_vectors
 from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.expressions.lambdas import OncePerRow
 from rayft.graph.cypher.functions import kernels, numeric, strings
@@ -342,3 +342,19 @@ def test_rounding_goes_by_the_digits_that_a_number_shows(digits):
         near = [math.nextafter(tie, side) for tie in ties for side in (-math.inf, math.inf)]
         same_as_each_row("round", [*ties, *near, None, -0.0, -1e-300], [digits])
     same_as_each_row("round", [2.675, 1.005, math.nan, math.inf], [digits])
+
+
+@pytest.mark.parametrize("operator", SCALAR_COMPARISONS)
+@pytest.mark.parametrize("others", [[Date(2020, 1, 2)], [None], [1, [1, None], None, 2.5] * 25])
+@pytest.mark.parametrize("rare", [[], [Date(2020, 1, 1), [1, 2], 2, Date(2020, 1, 2), math.nan]])
+def test_only_the_values_of_a_sparse_column_are_compared(operator, others, rare, monkeypatch):
+    values = [None] * (100 - len(rare)) + rare
+    scalar = SCALAR_COMPARISONS[operator]
+    calls = []
+    monkeypatch.setitem(SCALAR_COMPARISONS, operator, lambda *a: calls.append(1) or scalar(*a))
+    for left, right in (values, others), (others, values):
+        pairs = zip(*[side * (100 // len(side)) for side in (left, right)], strict=True)
+        vectors = Vector.objects(left), Vector.objects(right)
+        found = compare_vectors(operator, *vectors, 100, context())
+        assert found.to_list() == [scalar(a, b) for a, b in pairs]
+    assert len(calls) <= 2 * len(rare)
