@@ -76,7 +76,7 @@ class PairSearch:
             if not near.depth and _is_hub_beside(near, far):
                 near, far = far, near
             work -= near.network.work
-            if (step := near.advance(far.numbers)) is not None:
+            if (step := near.advance(far.numbers, onward=far.depth > 0)) is not None:
                 # The sides have met. Join the way back to the source with the way to the target.
                 left, relationship, right = step if near is ahead else step[::-1]
                 (before, first), (after, last) = ahead.way_back(left), back.way_back(right)

@@ -115,14 +115,17 @@ class BreadthFirst:
         has_few_nodes = len(self.frontier) <= self.network.narrow_nodes_max
         return has_few_nodes and self.depth >= self.network.narrow_depth_min
 
-    def advance(self, goals: NodeNumbers | None = None) -> tuple[int, int, int] | None:
+    def advance(
+        self, goals: NodeNumbers | None = None, *, onward: bool = False
+    ) -> tuple[int, int, int] | None:
         """Go on to the next level, unless a step leads to one of ``goals``.
 
-        Such a step ends the search, and is returned as (previous node, relationship, goal).
+        Such a step ends the search, and is returned as (previous node, relationship, goal). With
+        ``onward``, the level may lack dead ends (``Network.expand_onward``).
         """
         network = self.network
         if not self.is_narrow():
-            return self._advance_wide(goals)
+            return self._advance_wide(goals, onward)
         incident = network.incident
         entries_max = network.narrow_entries_max
         incidents: list[Incident] = []
@@ -131,7 +134,7 @@ class BreadthFirst:
             # ``steps`` is a pair of lists: the node's relationships, and its neighbours.
             incidents.append(steps := incident(node))
             if len(neighbours) + len(ends := steps[1]) > entries_max:
-                return self._advance_wide(goals)
+                return self._advance_wide(goals, onward)
             if goals is not None and goals.has_any(ends):
                 network.count_narrow_step(len(incidents), len(neighbours))
                 goal = next(filter(goals.has, ends))
@@ -145,7 +148,7 @@ class BreadthFirst:
         self._enter(level, incidents, _NARROW_NODE_BYTES * len(level) + kept_bytes)
         return None
 
-    def _advance_wide(self, goals: NodeNumbers | None) -> tuple[int, int, int] | None:
+    def _advance_wide(self, goals: NodeNumbers | None, onward: bool) -> tuple[int, int, int] | None:
         """Like ``advance``, with arrays."""
         frontier = np.asarray(self.frontier, dtype=np.int64)
         # If only the nodes matter, the relationships need not be read.
@@ -156,7 +159,8 @@ class BreadthFirst:
             self._enter(np.concatenate(found), [], _WIDE_NODE_BYTES * sum(map(len, found)))
             return None
         parts: list[Edges] = []
-        for places, relationships, neighbours in self.network.expand(frontier):
+        expand = self.network.expand_onward if onward else self.network.expand
+        for places, relationships, neighbours in expand(frontier):
             if goals is not None and len(met := (goals.find(neighbours) >= 0).nonzero()[0]):
                 at = met.item(0)
                 return frontier.item(places.item(at)), relationships.item(at), neighbours.item(at)
@@ -355,6 +359,17 @@ def breadth_first_tree(
 ) -> SearchTree:
     """All nodes that are at most ``depth_max`` steps from a start, in the order of their visit."""
     return next(_trees(network, starts, depth_max, with_paths, inf, 0))
+
+
+def walk_ends(network: Network, starts: IntArray, minimum: int, maximum: int | None) -> SearchTree:
+    """Find the nodes that walks of ``minimum`` (0 or 1) to ``maximum`` hops reach from ``starts``.
+
+    A node's depth in the returned tree is its number of hops minus ``minimum``.
+    """
+    if minimum:
+        steps = () if maximum == 0 else network.expand(starts)
+        starts = np.concatenate([NO_IDS, *[ends for _, _, ends in steps]])
+    return breadth_first_tree(network, starts, maximum and maximum - minimum, with_paths=False)
 
 
 def reachable(

@@ -116,11 +116,23 @@ class Stepper:
         return self.network(origins.rows.item(search)).without(origins.used[search])
 
     def follow(
-        self, origins: Origins, searches: IntArray, nodes: IntArray, *, backwards: bool = False
+        self,
+        origins: Origins,
+        searches: IntArray,
+        nodes: IntArray,
+        *,
+        backwards: bool = False,
+        onward: bool = False,
     ) -> Iterator[Edges]:
-        """Expand ``nodes``, and yield batches of (searches, relationships, neighbours)."""
+        """Expand ``nodes``, and yield batches of (searches, relationships, neighbours).
+
+        With ``onward``, steps to dead ends may be left out (``Network.expand_onward``).
+        """
         network = self._first.reversed() if backwards else self._first
-        expand = network.expand if self.alike else network.unfiltered
+        if self.alike:
+            expand = network.expand_onward if onward else network.expand
+        else:
+            expand = network.unfiltered_onward if onward else network.unfiltered
         for places, relationships, neighbours in expand(nodes):
             owners = searches.take(places)
             allowed: BoolArray | None = None
@@ -139,8 +151,12 @@ class Stepper:
 
     def degree(self, nodes: IntArray, *, backwards: bool) -> int:
         """The total degree of ``nodes``: how many relationships expanding them would read."""
+        return int(self.degrees(nodes, backwards=backwards).sum())
+
+    def degrees(self, nodes: IntArray, *, backwards: bool) -> IntArray:
+        """How many relationships expanding each of ``nodes`` would read."""
         network = self._first.reversed() if backwards else self._first
-        return sum([int(self.root.degree(nodes, *way).sum()) for way in network.ways])
+        return network.degrees(nodes)
 
 
 class BatchCost:
@@ -182,6 +198,7 @@ class Frontiers:
         self.searches = np.arange(len(origins.rows))
         self._held = HeldMemory(stepper.budget)
         self._wanted: BoolArray | None = None
+        self.has_advanced = False
         self.nodes = origins.nodes if targets is None else targets
         self.pairs = self.searches * stepper.width + self.nodes
 
@@ -198,10 +215,16 @@ class Frontiers:
         found = among(pairs, self._recent)
         return found | among(pairs, self._older) if len(self._older) else found
 
-    def advance(self) -> None:
-        """Expand to the next level. The frontier must not be empty."""
+    def advance(self, *, onward: bool = False) -> None:
+        """Expand to the next level. The frontier must not be empty.
+
+        With ``onward``, the level may lack dead ends (``Network.expand_onward``).
+        """
         stepper = self._stepper
-        steps = stepper.follow(self._origins, self.searches, self.nodes, backwards=self._backwards)
+        self.has_advanced = True
+        steps = stepper.follow(
+            self._origins, self.searches, self.nodes, backwards=self._backwards, onward=onward
+        )
         parts = [distinct(searches * stepper.width + nodes) for searches, _, nodes in steps]
         pairs = parts[0] if len(parts) == 1 else distinct(np.concatenate(parts))
         self.pairs = _without(_without(pairs, self._older), self._recent)
@@ -318,6 +341,7 @@ def distances_between(
     # in which searches at a dead end can finish.
     waiting = (len(found) - len(shared.nodes)) * _WAITING_COST
     waited = [0.0, 0.0]
+    shared_count = max(len(shared.nodes), 1)
     start_count = len(sides[0].nodes)
     for side in sides:
         side.remember()
@@ -329,12 +353,14 @@ def distances_between(
         near, far = sides
         cost = stepper.degree(near.nodes, backwards=False) + waited[0]
         if cost > start_count and stepper.degree(far.nodes, backwards=True) + waited[1] < cost:
-            near = far
+            near, far = far, near
         waited[common] = waited[common] + waiting if near is shared else 0
-        near.advance()
+        near.advance(onward=far.has_advanced)
         near.remember()
         distance += 1
-        batch.add_level(len(near.pairs), shared.search_count)
+        # The searches that have ended early leave their share of the work to the others.
+        open_count = shared.search_count
+        batch.add_level(len(near.pairs) * open_count // shared_count, open_count)
         # A search has ended if a node of its own frontier is in its shared frontier, too.
         meets = among(owners[own.searches] * stepper.width + own.nodes, shared.pairs)
         found[own.searches[meets]] = distance

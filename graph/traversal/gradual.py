@@ -8,9 +8,13 @@ from collections.abc import Generator
 
 import numpy as np
 
-from rayft.graph.traversal.breadth import BreadthFirst
+from rayft.graph.storage.adjacency import Edges
+from rayft.graph.storage.base.distinct import among, common
+from rayft.graph.traversal.breadth import BreadthFirst, walk_ends
+from rayft.graph.traversal.network import SubgraphNetwork
+from rayft.graph.traversal.numbering import NodeNumbers
 from rayft.graph.traversal.stored import StoredNetwork
-from rayft.graph.traversal.subgraph import NO_IDS
+from rayft.graph.traversal.subgraph import NO_IDS, Subgraph
 from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.values.vector import IntArray
 
@@ -59,7 +63,44 @@ def gradual_walk_ends(
     return search.tree()
 
 
+def gradual_walk_ends_among(
+    network: StoredNetwork,
+    starts: IntArray,
+    minimum: int,
+    maximum: int | None,
+    candidates: IntArray,
+) -> Gradual[IntArray]:
+    """Find those of ``candidates`` that ``gradual_walk_ends`` would find.
+
+    The search goes backwards from the candidates, and then forwards along only the steps that it
+    has read. That is cheap if the starts reach much and few nodes lead to a candidate, as with a
+    tree of folders. ``starts``, ``candidates`` and the result are ascending and distinct.
+    """
+    back = network.reversed()
+    seen = NodeNumbers(back)
+    seen.add_new(candidates)
+    # A shortest walk from the starts passes no further start, so the search ends at each of them.
+    frontier = candidates if minimum else candidates[~among(candidates, starts)]
+    steps: list[Edges] = [(NO_IDS, NO_IDS, NO_IDS)]
+    depth = 0
+    while len(frontier) and depth != maximum:
+        yield _level_work(back, frontier)
+        earlier = [NO_IDS]
+        for places, relationships, sources in back.expand(frontier):
+            steps.append((sources, relationships, frontier.take(places)))
+            earlier.append(sources.take(seen.add(sources)))
+        frontier = np.concatenate(earlier)
+        frontier = frontier[~among(frontier, starts)]
+        depth += 1
+    sources, relationships, targets = map(np.concatenate, zip(*steps, strict=True))
+    subgraph = Subgraph.of_steps(sources, relationships, targets, candidates)
+    start_positions = among(subgraph.nodes, starts).nonzero()[0]
+    if not len(start_positions):
+        return NO_IDS
+    forward = SubgraphNetwork(subgraph, network.budget)
+    ends = walk_ends(forward, start_positions, minimum, maximum).nodes
+    return common(candidates, np.sort(subgraph.ids(ends)))
+
+
 def _level_work(network: StoredNetwork, nodes: IntArray) -> int:
-    # Exact degrees, because a restricted user's work must not reveal hidden relationships.
-    entries = sum([int(network.root.degree(nodes, *way).sum()) for way in network.ways])
-    return _LEVEL_WORK + len(nodes) + entries
+    return _LEVEL_WORK + len(nodes) + int(network.degrees(nodes).sum())

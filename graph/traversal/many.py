@@ -16,8 +16,10 @@ A *row* is an input row of the Cypher operator. A *pair* encodes a search and a 
 """
 
 from collections.abc import Iterator
+from typing import Any
 
 import numpy as np
+import numpy.typing as npt
 
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.traversal.frontiers import BatchCost, Frontiers, Origins, Stepper
@@ -32,6 +34,8 @@ from rayft.graph.values.vector import IntArray
 _ROW_ENTRIES_MAX = 4_096  # tuning only; tests vary it from 64 to 1
 _ENTRIES_MAX = 1 << 19  # tuning only; tests vary it from 256 to 8
 _ENTRY_BYTES = 128
+# This many relationships that are dropped before the sort cost as much as one that is kept.
+_DROPPED_PER_ENTRY = 8
 _WALKS_MAX = 8_192  # tuning only; tests vary it from 1 to 16
 _PROBES_MAX = 65_536  # tuning only; tests vary it from 1 to 16
 # If all rows share their source or their target, one complete search can serve them all. The cost
@@ -48,7 +52,7 @@ class _SearchSide(Frontiers):
     It records the edges by which each node was reached, so that paths can be reconstructed.
     """
 
-    __slots__ = ("_every", "levels", "of_row")
+    __slots__ = ("_degrees", "_every", "last_step_count", "levels", "of_row")
 
     def __init__(
         self, stepper: Stepper, rows: IntArray, nodes: IntArray, *, backwards: bool, every: bool
@@ -64,6 +68,10 @@ class _SearchSide(Frontiers):
         # Each level is a matrix with three rows: the sorted (search, node) pairs, the relationship
         # that reached each pair, and the previous node.
         self.levels: list[IntArray] = []
+        # How many steps the last level had to sort, after the filter and without dead ends.
+        self.last_step_count = 0
+        # The total degree of each search's frontier, once it has been read.
+        self._degrees: npt.NDArray[Any] | None = None
         self.remember()
 
     def serve(self, rows: IntArray) -> int:
@@ -71,15 +79,24 @@ class _SearchSide(Frontiers):
 
         Returns the number of relationships that the next step of the remaining searches will read.
         """
-        self.keep(marked(self.of_row[rows], len(self._origins.rows)))
-        return self._stepper.degree(self.nodes, backwards=self._backwards)
+        wanted = marked(self.of_row[rows], len(self._origins.rows))
+        self.keep(wanted)
+        if self._degrees is None:
+            degrees = self._stepper.degrees(self.nodes, backwards=self._backwards)
+            self._degrees = np.bincount(self.searches, degrees, minlength=len(wanted))
+        return int(self._degrees[wanted].sum())
 
-    def advance(self) -> None:
+    def advance(self, *, onward: bool = False) -> None:
         stepper = self._stepper
+        self.has_advanced = True
+        self._degrees = None
         origins = self._origins.take(self.searches)
         places = np.arange(len(self.nodes))
-        steps = stepper.follow(origins, places, self.nodes, backwards=self._backwards)
+        steps = stepper.follow(
+            origins, places, self.nodes, backwards=self._backwards, onward=onward
+        )
         places, relationships, nodes = map(np.concatenate, zip(*steps, strict=True))
+        self.last_step_count = len(places)
         pairs = self.searches[places] * stepper.width + nodes
         # Sort the steps by pair, and drop those to visited pairs. ``first`` has one step per pair.
         order = np.argsort(pairs)
@@ -185,10 +202,12 @@ class ManySearches:
         sharing = _ROWS_PER_SEARCH if min(len(ahead.nodes), len(back.nodes)) == 1 else 1
         while len(open_rows) and length != stepper.maximum:
             costs = ahead.serve(open_rows), back.serve(open_rows)
-            near = ahead if costs[0] <= costs[1] else back
-            if not self._affords(min(costs), open_rows, sharing):
+            near, far = (ahead, back) if costs[0] <= costs[1] else (back, ahead)
+            if not self._affords(min(costs), open_rows):
                 break
-            near.advance()
+            near.advance(onward=far.has_advanced)
+            dropped = min(costs) - near.last_step_count
+            self._charge(near.last_step_count + dropped // _DROPPED_PER_ENTRY, open_rows, sharing)
             length += 1
             # A row ends when its frontier is empty, or when its two sides meet.
             is_open = near.sizes(np.arange(len(sources))) > 0
@@ -208,9 +227,11 @@ class ManySearches:
         side = self._side(origins, backwards=backwards)
         rows = np.arange(len(origins))
         while len(side.pairs) and len(side.levels) != stepper.maximum:
-            if not self._affords(side.serve(rows), rows):
+            entries = side.serve(rows)
+            if not self._affords(entries, rows):
                 return
             side.advance()
+            self._charge(entries, rows)
         if stepper.minimum == 0:
             alive = self._stepper.root.nodes_alive(origins)
             yield self._rows[alive], Walks.of_length_zero(origins[alive])
@@ -223,14 +244,18 @@ class ManySearches:
     def _side(self, nodes: IntArray, *, backwards: bool) -> _SearchSide:
         return _SearchSide(self._stepper, self._rows, nodes, backwards=backwards, every=self._every)
 
-    def _affords(self, entries: int, going: IntArray, sharing: int = 1) -> bool:
-        """Charge for a level of ``entries`` edges, or give up the rows ``going``."""
-        self._entries_left -= entries
-        self._cost.add_level(entries, len(going) // sharing)
-        if self._entries_left < 0 or self._cost.is_deep:
+    def _affords(self, entries: int, going: IntArray) -> bool:
+        """Whether a level of ``entries`` edges may follow. If not, give up the rows ``going``."""
+        if entries > self._entries_left or self._cost.is_deep:
             self.waiting = self._rows[going]
             return False
         return True
+
+    def _charge(self, entries: int, going: IntArray, sharing: int = 1) -> None:
+        """Charge for a level of ``entries`` edges, which the rows ``going`` have needed."""
+        self._entries_left -= entries
+        # The rows that have finished early leave their share of the work to the others.
+        self._cost.add_level(entries * len(going) // len(self._rows), len(going) // sharing)
 
     def _meetings(
         self, ahead: _SearchSide, back: _SearchSide, going: IntArray

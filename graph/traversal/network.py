@@ -70,6 +70,14 @@ class Network:
         """Yield the steps from ``nodes`` in batches: (indices, relationships, neighbours)."""
         raise NotImplementedError
 
+    def expand_onward(self, nodes: IntArray) -> Iterable[Edges]:
+        """Like ``expand``, but may leave out the steps to *dead ends*: nodes that no step leaves.
+
+        A search from both ends may use this once its other side has taken a step. A path can have a
+        dead end only as its last node, and the other side has then seen all steps to that node.
+        """
+        return self.expand(nodes)
+
     def neighbours(self, nodes: IntArray) -> Iterable[IntArray]:
         """Like ``expand``, but yield only the neighbours."""
         return (neighbours for _, _, neighbours in self.expand(nodes))

@@ -15,7 +15,7 @@ is the work that searches have done without the copy.
 
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import partial, reduce
 from itertools import pairwise
 from math import inf
 
@@ -65,6 +65,11 @@ _SCATTERED_NARROW_NODES = 240  # tuning only; tests vary it from 1 to 4
 # Ids count as dense if the next id is at most ``_IDS_PER_NODE * node_count + _SPARE_IDS``.
 _IDS_PER_NODE = 8  # tuning only; tests vary it from 0 to 4
 _SPARE_IDS = 1 << 14  # tuning only; tests vary it from 0 to 64
+# Dead ends are looked for in a batch of at least ``_DEAD_END_STEPS_MIN`` steps. They are left out
+# if they are ``_DEAD_END_SHARE_MIN`` of a sample of about ``_DEAD_END_SAMPLE`` nodes.
+_DEAD_END_STEPS_MIN = 512  # tuning only; tests vary it from 1 to 16
+_DEAD_END_SHARE_MIN = 0.5  # tuning only; tests vary it from 0 to 1
+_DEAD_END_SAMPLE = 16
 
 _StepTest = Callable[[IntArray, IntArray, IntArray], BoolArray | None]
 
@@ -192,8 +197,22 @@ class StoredNetwork(Network):
         """An upper bound on the total degree of ``nodes``."""
         return sum([int(self.root.degree_bounds(nodes, *way).sum()) for way in self.ways])
 
+    def degrees(self, nodes: IntArray) -> IntArray:
+        """The number of steps that leave each node, before the filter.
+
+        The numbers are exact, so that no choice by them reveals relationships that are hidden.
+        """
+        return reduce(np.add, [self.root.degree(nodes, *way) for way in self.ways])
+
     def expand(self, nodes: IntArray) -> Iterator[Edges]:
-        for places, relationships, neighbours in self.unfiltered(nodes):
+        return self._filter(nodes, self.unfiltered(nodes))
+
+    def expand_onward(self, nodes: IntArray) -> Iterator[Edges]:
+        return self._filter(nodes, self.unfiltered_onward(nodes))
+
+    def _filter(self, nodes: IntArray, batches: Iterator[Edges]) -> Iterator[Edges]:
+        """Apply the edge filter to batches of the steps from ``nodes``, and count their work."""
+        for places, relationships, neighbours in batches:
             self.count_wide_step(len(places))
             if not self._is_flat:
                 self.work += _SCATTERED_FACTOR * (ARRAY_STEP_WORK + ENTRY_WORK * len(places))
@@ -216,6 +235,21 @@ class StoredNetwork(Network):
             places, relationships, neighbours = map(np.concatenate, zip(*parts, strict=True))
             order = stable_order(places)
             yield places[order] + piece.start, relationships[order], neighbours[order]
+
+    def unfiltered_onward(self, nodes: IntArray) -> Iterator[Edges]:
+        """Like ``expand_onward``, but without applying the filter.
+
+        Dead ends, such as the users of a group or the files of a folder, are left out of a large
+        batch if a sample shows that they are common.
+        """
+        for places, relationships, neighbours in self.unfiltered(nodes):
+            if len(neighbours) >= _DEAD_END_STEPS_MIN and not self.is_undirected:
+                sample = neighbours[:: max(len(neighbours) // _DEAD_END_SAMPLE, 1)]
+                if (self.degrees(sample) == 0).mean() >= _DEAD_END_SHARE_MIN:
+                    onward = self.degrees(neighbours).nonzero()[0]
+                    yield places.take(onward), relationships.take(onward), neighbours.take(onward)
+                    continue
+            yield places, relationships, neighbours
 
     def allowed(
         self, here: IntArray, relationships: IntArray, there: IntArray, *, is_ahead: bool = False

@@ -43,10 +43,11 @@ from rayft.graph.cypher.operators.deferred_errors import (
     has_deferred_error,
 )
 from rayft.graph.cypher.operators.paths.methods.inputs import gathered
-from rayft.graph.cypher.operators.paths.shared_end import PairsWithEnd, walk_ends
+from rayft.graph.cypher.operators.paths.shared_end import PairsWithEnd
 from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.storage.base.distinct import among, distinct, numbered
 from rayft.graph.storage.overlay import Overlay
+from rayft.graph.traversal.breadth import walk_ends
 from rayft.graph.traversal.frontiers import (
     NO_PAIRS,
     Frontiers,
@@ -149,7 +150,7 @@ class ReachOperator(UnaryOperator):
         is_plain = self.walks and steps.minimum <= 1 and not self.into and self.length is None
         if self.any_order and is_plain and len(rows) == 1 and not lazy:
             network = steps.network(execution, chunk, rows.item(), self.reverse)
-            tree = walk_ends(network, sources.item(rows.item()), steps.minimum, steps.maximum)
+            tree = walk_ends(network, sources[rows], steps.minimum, steps.maximum)
             yield np.broadcast_to(rows, len(tree.nodes)), tree.nodes, NO_PAIRS
             return
         stepper = steps.stepper(execution, chunk, self.reverse)

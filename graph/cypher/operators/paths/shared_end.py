@@ -17,13 +17,12 @@ import numpy as np
 from rayft.graph.cypher.operators.paths.methods.values import Attempt
 from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.cypher.runtime.budget import Budget
-from rayft.graph.traversal.breadth import breadth_first_tree
+from rayft.graph.traversal.breadth import walk_ends
 from rayft.graph.traversal.gradual import PausedSearch, gradual_walk_ends
 from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.network import Network
 from rayft.graph.traversal.numbering import NodeNumbers
 from rayft.graph.traversal.stored import StoredNetwork
-from rayft.graph.traversal.subgraph import NO_IDS
 from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.values.vector import IntArray
 
@@ -36,18 +35,6 @@ _GROWTH = 4
 # The limit on its work (see ``traversal/gradual.py``): a fixed part, and a part for each pair.
 _BATCH_WORK = 384  # tuning only; tests vary it from 0 to 64
 _PAIR_WORK = 8
-
-
-def walk_ends(network: Network, node: int, minimum: int, maximum: int | None) -> SearchTree:
-    """Find the nodes that walks of ``minimum`` (0 or 1) to ``maximum`` hops reach from ``node``.
-
-    A node's depth in the returned tree is its number of hops minus ``minimum``.
-    """
-    starts = np.array([node])
-    if minimum:
-        steps = () if maximum == 0 else network.expand(starts)
-        starts = np.concatenate([NO_IDS, *[ends for _, _, ends in steps]])
-    return breadth_first_tree(network, starts, maximum and maximum - minimum, with_paths=False)
 
 
 class SharedEnd:
@@ -103,12 +90,12 @@ class PairsWithEnd:
         return None if self._found is None else self._found.lengths(far)
 
     def _search(self, network: StoredNetwork, steps: Steps) -> SharedEnd | None:
-        node = self.key[0]
+        start = np.array([self.key[0]])
         tree: SearchTree | None
         if self._pairs >= _MANY_PAIRS:
-            tree = walk_ends(network, node, steps.minimum, steps.maximum)
+            tree = walk_ends(network, start, steps.minimum, steps.maximum)
         else:
-            search = gradual_walk_ends(network, np.array([node]), steps.minimum, steps.maximum)
+            search = gradual_walk_ends(network, start, steps.minimum, steps.maximum)
             tree = PausedSearch(search).resume(_BATCH_WORK + _PAIR_WORK * self._pairs)
         if tree is None:
             return None

@@ -29,6 +29,8 @@ _WIDE = [
     (delta_stepping, "_ROUND_NODES_MIN", 2),
     (frontiers, "_MERGED_PAIRS_MIN", 0),
     (relaxation, "_ROUND_LABELS_MIN", 2),
+    (stored, "_DEAD_END_STEPS_MIN", 1),
+    (stored, "_DEAD_END_SHARE_MIN", 0),
     (stored, "PIECE_ENTRIES_MAX", 8),
     (network, "PIECE_ENTRIES_MAX", 8),
 ]

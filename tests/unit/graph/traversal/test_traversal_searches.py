@@ -13,6 +13,7 @@ from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.traversal.between import PairSearch
 from rayft.graph.traversal.breadth import growing_trees, reached_subgraph
 from rayft.graph.traversal.cheapest import CheapestPaths
+from rayft.graph.traversal.gradual import PausedSearch, gradual_walk_ends_among
 from rayft.graph.traversal.layouts import Way
 from rayft.graph.traversal.network import Network
 from rayft.graph.traversal.numbering import NodeNumbers
@@ -141,6 +142,21 @@ def test_a_search_from_both_ends_finds_a_shortest_path(cases):
             if path is not None:
                 assert (path.nodes[0], path.nodes[-1]) == (source, target)
                 assert len(path.relationships) == len(expected) and cost_of(path, steps) >= 0
+
+
+def test_a_search_back_from_candidates_finds_those_at_which_a_walk_ends(cases):
+    for rng, network, steps in cases:
+        for minimum, maximum in (0, None), (1, None), (0, 0), (1, 0), (1, 1), (0, 2), (1, 3):
+            starts, candidates = (sorted(rng.sample([*steps], k)) for k in (rng.randrange(5), 15))
+            level = {*starts}
+            ends = set() if minimum else level
+            for _ in range(len(steps) if maximum is None else maximum):
+                level = {end for node in level for end, _ in steps[node].values()}
+                ends = ends | level
+            search = gradual_walk_ends_among(
+                network, np.array(starts, np.int64), minimum, maximum, np.array(candidates)
+            )
+            assert PausedSearch(search).resume(inf).tolist() == sorted(ends & {*candidates})
 
 
 def test_a_short_path_to_a_hub_is_found_without_following_the_steps_of_the_hub():

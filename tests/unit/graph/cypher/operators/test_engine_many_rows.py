@@ -16,7 +16,7 @@ from rayft.graph.cypher.operators.paths import select, shortest
 from rayft.graph.engine import Engine
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
-from rayft.graph.traversal import many
+from rayft.graph.traversal import many, stored
 from rayft.graph.values.nested import lazy_lists
 from tests.unit.graph.engine_support import Graph, answer_to, plain
 
@@ -104,6 +104,55 @@ def test_rows_that_search_together_find_what_each_finds_alone(bound: str, search
     assert alone and _paths(graph, text) == alone
     with patch.object(many, "_ENTRIES_MAX", 90), patch.object(shortest, "_TOGETHER", (999, 9)):
         assert _paths(graph, text) == alone
+
+
+@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize(
+    "match",
+    [
+        "MATCH p = shortestPath((a)-[*]->(b))",
+        "MATCH p = allShortestPaths((a)<-[*..4]-(b)) WHERE all(n IN nodes(p) WHERE n.id <> 3)",
+        "MATCH p = allShortestPaths((a)-[*]->(b)) WHERE none(r IN relationships(p) WHERE r.w = k)",
+        "WHERE (a)-[*]->(b) MATCH p = (a)-[*0]-(a) WITH a, a AS b, p",
+        "WHERE (a)-[*2..5]->(b) MATCH p = (b)-[*0]-(b) WITH b AS a, b, p",
+    ],
+)
+def test_dropping_dead_ends_changes_no_answer(match: str, seed: int) -> None:
+    graph = _random(20, 30, seed)
+    text = f"MATCH (a), (b) WITH a, b, a.id % 3 AS k SKIP 0 {match}"
+    expected = _paths(graph, text)
+    with patch.multiple(stored, _DEAD_END_STEPS_MIN=1, _DEAD_END_SHARE_MIN=0):
+        assert expected and _paths(graph, text) == expected
+
+
+@pytest.mark.parametrize(
+    "test",
+    [
+        "MATCH p = shortestPath((a)-[*]->(b)) WHERE all(r IN relationships(p) WHERE r.w >= 0)",
+        "WHERE EXISTS { (a)-[r WHERE r.w >= 0]->+(b) }",
+    ],
+)
+def test_searches_from_both_ends_do_not_test_the_steps_to_dead_ends(test: str) -> None:
+    # Each of ten sources leads to a hub with 2,000 leaves, and so many lead to that of the targets.
+    links = [(source, 20) for source in range(10)] + [(21, target) for target in range(10, 20)]
+    links += [(20, leaf) for leaf in range(30, 2_030)]
+    links += [(leaf, 21) for leaf in range(2_030, 4_030)]
+    graph = _linked(4_030, [*links, (20, 22), (22, 23), (23, 21)])
+    text = (
+        "UNWIND range(0, 9) AS i MATCH (a:N {id: i}), (b:N {id: i + 10}) WITH a, b SKIP 0"
+        f" {test} RETURN count(*)"
+    )
+    _planned(graph, text)
+    tested = []
+    allowed = stored.StoredNetwork.allowed
+
+    def counted(network: Any, here: Any, *others: Any, **options: Any) -> Any:
+        tested.append(len(here))
+        return allowed(network, here, *others, **options)
+
+    with patch.object(stored.StoredNetwork, "allowed", counted):
+        assert graph.value(text) == 10
+    assert 0 < sum(tested) < 100
 
 
 @pytest.mark.parametrize("search", ["shortestPath", "allShortestPaths"])
