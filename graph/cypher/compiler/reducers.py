@@ -30,7 +30,7 @@ def reduced_range(
 ) -> Operator:
     """Return the operator of a scan whose input ``source`` has ``columns``."""
     reducers = tuple(
-        CompiledReducer(tuple(_chain(compiler, chain, columns) for chain in one.chains), one.proves)
+        CompiledReducer(tuple(_chain(compiler, chain, columns) for chain in one.chains))
         for one in plan.reducers
     )
     return ReducedRangeOperator(source, members, given, plan.shape, reducers)
@@ -41,9 +41,11 @@ def _chain(compiler: Compiler, chain: p.ReducerChain, columns: Columns) -> Compi
     hops = tuple(_hop(compiler, hop, columns) for hop in chain.hops)
     if not isinstance(start, p.NodeLookup):
         # ``start`` is the predicate ``STEP IN list``, so its right side gives the start nodes.
-        return CompiledChain(None, (compiler.expression(start.right, columns),), hops)
+        nodes = compiler.expression(start.right, columns)
+        return CompiledChain(None, (nodes,), hops, chain.decides)
     values = tuple(compiler.expression(value, columns) for value in start.values)
-    return CompiledChain(IndexTarget(p.STEP, NODE, start.label, start.keys), values, hops)
+    lookup = IndexTarget(p.STEP, NODE, start.label, start.keys)
+    return CompiledChain(lookup, values, hops, chain.decides)
 
 
 def _hop(compiler: Compiler, hop: p.ReducerHop, columns: Columns) -> CompiledHop:

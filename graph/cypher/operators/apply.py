@@ -147,17 +147,25 @@ def sorted_by(rows: Chunk, column: str) -> Chunk:
     return rows
 
 
-class ProvedMatches(NamedTuple):
-    """The ascending ``nodes`` of a column that are known to pass a semi-join (``reducers.py``).
+class KnownMatches(NamedTuple):
+    """The result of an EXISTS for some nodes, which a reducer has found (``reducers.py``).
 
-    The run's cache holds them under this class and the semi-join's ``row``.
+    Of the nodes ``decided`` in the column ``variable``, exactly ``matching`` have a match. Both are
+    ascending. The run's cache holds this under its class and the ``row`` of the EXISTS.
     """
 
     variable: str
-    nodes: IntArray
+    decided: IntArray
+    matching: IntArray
 
-    def covers(self, rows: Chunk) -> bool:
-        return bool(among(rows.columns[self.variable].data, self.nodes).all())
+
+def _known_matches(execution: Execution, row: str, chunk: Chunk) -> BoolArray | None:
+    """Return the mask of the rows that pass the EXISTS ``row``, if it is known for all of them."""
+    known: KnownMatches | None = execution.context.cache.get((KnownMatches, row))
+    if known is None:
+        return None
+    nodes = chunk.columns[known.variable].data
+    return among(nodes, known.matching) if among(nodes, known.decided).all() else None
 
 
 class SemiApplyOperator(UnaryOperator):
@@ -175,9 +183,6 @@ class SemiApplyOperator(UnaryOperator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         def test(rows: Chunk) -> BoolArray:
-            proved: ProvedMatches | None = execution.context.cache.get((ProvedMatches, self.row))
-            if proved is not None and proved.covers(rows):
-                return np.ones(rows.length, dtype=np.bool_)
             found = exists(execution, self.inner, self.row, rows, self.ordered)
             return ~found if self.negated else found
 
@@ -199,6 +204,8 @@ def exists(
     relationships costs at most two chunks. For a single row, and after such a restart, the plan
     begins with small batches.
     """
+    if (known := _known_matches(execution, row, chunk)) is not None:
+        return known
     budget = execution.budget
     has_match = np.zeros(chunk.length, dtype=np.bool_)
     start = 0

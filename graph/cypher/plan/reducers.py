@@ -44,18 +44,19 @@ class ReducerHop:
 
 @dataclass(frozen=True, slots=True)
 class ReducerChain:
-    """A search along ``hops``. Its ``start`` is a lookup, or a predicate ``STEP IN list``."""
+    """A search along ``hops``. Its ``start`` is a lookup, or a predicate ``STEP IN list``.
+
+    ``decides`` is the ``row`` of a later ``SemiApply`` or ``RollUp`` whose EXISTS is true for
+    exactly the nodes that this search finds.
+    """
 
     start: Binary | NodeLookup
     hops: tuple[ReducerHop, ...]
+    decides: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Reducer:
-    """Finds the union of the nodes that its ``chains`` reach.
-
-    ``proves`` is the ``row`` of a later ``SemiApply`` that each of these nodes is sure to pass.
-    """
+    """Finds the union of the nodes that its ``chains`` reach."""
 
     chains: tuple[ReducerChain, ...]
-    proves: str | None = None

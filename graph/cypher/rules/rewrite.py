@@ -74,7 +74,7 @@ def _after_one_row(rule: Callable[[p.Plan], p.Plan], *kinds: type) -> _Rule:
 RULES: dict[str, _Rule] = {
     "consecutive_creates": _with_any(lambda plan, _: consecutive_creates(plan), p.Create),
     "stages": lambda plan, _: in_stages(plan),  # bounds the depth, so later rules may recurse
-    "semi_apply": _at_each_node(semi_apply, p.RollUp),
+    "semi_apply": _at_each_node(semi_apply, p.Apply, p.RollUp),
     "top": _at_each_node(top, p.Sort),
     "count_store": _at_each_node(count_store, p.Aggregation, p.RollUp),
     "by_value": _at_each_node(by_value, p.AllNodesScan, p.NodeLabelScan),

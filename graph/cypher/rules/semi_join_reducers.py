@@ -23,8 +23,8 @@ The rule reads the steps above the scan, as long as they treat each row on its o
 relationships and predicates that a row must match to get through them, also in EXISTS and CALL. A
 reducer is the shortest chain of those relationships from a known node to the scanned one. It
 ignores the rest of the pattern and the uniqueness of relationships, so it finds a superset of the
-matching nodes. No step is removed. But if a chain is the whole pattern of an EXISTS, the nodes that
-it has found need not be tested again.
+matching nodes. No step is removed. But if a chain is the whole pattern of an EXISTS, it
+*decides* that EXISTS, which then need not search again.
 """
 
 from collections import deque
@@ -70,10 +70,15 @@ def semi_join_reducers(plan: p.Plan, statistics: Statistics) -> p.Plan:
 
 def reducers_for(variable: str, above: Sequence[p.Step]) -> tuple[p.Reducer, ...]:
     """Return the reducers for a scan of ``variable`` below the steps ``above``, lowest first."""
-    by_chains: dict[tuple[p.ReducerChain, ...], p.Reducer] = {}
+    by_search: dict[p.Reducer, p.Reducer] = {}
     for reducer in _reducers(above, _Pattern(variable, frozenset((variable,)))):
-        by_chains.setdefault(reducer.chains, reducer)
-    return tuple(islice(by_chains.values(), _REDUCERS_MAX))
+        by_search.setdefault(_undecided(reducer), reducer)
+    return tuple(islice(by_search.values(), _REDUCERS_MAX))
+
+
+def _undecided(reducer: p.Reducer) -> p.Reducer:
+    """Return the same searches, without their claims to decide an EXISTS."""
+    return p.Reducer(tuple(replace(chain, decides=None) for chain in reducer.chains))
 
 
 def _is_ordered_scan(step: p.Plan) -> bool:
@@ -163,6 +168,7 @@ class _Pattern:
     def exact_chain(self, inner: p.Plan) -> p.ReducerChain | None:
         """Return a chain that finds exactly the nodes for which an inner plan has a result."""
         leaf, steps = split_chain(inner)
+        steps = [*_with_nested_patterns(steps)]
         if self.links or not isinstance(leaf, p.Argument) or len(steps) > _STEPS_MAX:
             return None
         combined = self
@@ -239,6 +245,20 @@ class _Pattern:
         return is_available and not is_caught and not is_random(value)
 
 
+def _with_nested_patterns(steps: Sequence[p.Step]) -> Iterator[p.Step]:
+    """Yield the steps of an EXISTS, with those of each EXISTS that it requires in place of that.
+
+    Both forms have a result for the same rows.
+    """
+    for step in steps:
+        if isinstance(step, p.SemiApply) and not step.negated and step.timing is p.Timing.WRITTEN:
+            leaf, inner_steps = split_chain(step.inner)
+            if isinstance(leaf, p.Argument) and all(map(is_row_wise, inner_steps)):
+                yield from _with_nested_patterns(inner_steps)
+                continue
+        yield step
+
+
 def _is_exact(step: p.Step) -> bool:
     """Whether ``_Pattern.with_step`` records all that a step requires."""
     match step:
@@ -249,6 +269,8 @@ def _is_exact(step: p.Step) -> bool:
             return step.ends_like_walks and not has_more
         case p.IndexSeek():
             return step.entity == "node"
+        case p.Apply():  # an access path only suggests nodes, which later filters test again
+            return step.is_access_path
     return isinstance(step, p.Filter)
 
 
@@ -275,13 +297,12 @@ def _reducers(steps: Sequence[p.Step], pattern: _Pattern) -> Iterator[p.Reducer]
         if not is_row_wise(step) or pattern.is_rebound_by(step):
             break
         match step:
-            case p.SemiApply(negated=False) if chain := pattern.exact_chain(step.inner):
-                yield p.Reducer((chain,), proves=step.row)
-            case p.SemiApply(negated=False) | p.Apply(optional=False, unit=False):
+            case p.SemiApply(negated=False):
+                yield from _reducers_of_exists(step, pattern)
+            case p.Apply(optional=False, unit=False):
                 yield from _reducers_inside(step.inner, pattern)
             case p.RollUp(mode="exists"):
-                reducer = next(_reducers_inside(step.inner, pattern), None)
-                by_column[s.Variable(step.name)] = reducer
+                by_column[s.Variable(step.name)] = next(_reducers_of_exists(step, pattern), None)
             # ``EXISTS { } OR EXISTS { }`` is a filter on the columns of two earlier ``RollUp``
             # steps.
             case p.Filter():
@@ -290,6 +311,14 @@ def _reducers(steps: Sequence[p.Step], pattern: _Pattern) -> Iterator[p.Reducer]
         pattern = pattern.with_step(step)
     if (route := pattern.route()) is not None:
         yield p.Reducer((pattern.chain(route),))
+
+
+def _reducers_of_exists(step: p.SemiApply | p.RollUp, pattern: _Pattern) -> Iterator[p.Reducer]:
+    """Yield reducers for the rows that pass an EXISTS: one that decides it, if there is one."""
+    if (chain := pattern.exact_chain(step.inner)) is not None:
+        yield p.Reducer((replace(chain, decides=step.row),))
+    else:
+        yield from _reducers_inside(step.inner, pattern)
 
 
 def _inlined(steps: Sequence[p.Step]) -> Iterator[p.Step]:
@@ -305,8 +334,8 @@ def _reducers_inside(inner: p.Plan, pattern: _Pattern) -> Iterator[p.Reducer]:
     if not all(is_row_wise(step) or type(step) in (p.Distinct, p.Limit, p.Top) for step in steps):
         return
     if isinstance(leaf, p.Argument):
-        # A nested EXISTS also reads the variables of the inner plan, so it is not proved.
-        yield from (p.Reducer(found.chains) for found in _reducers(steps, pattern))
+        # A nested EXISTS also reads the variables of the inner plan, so no chain decides it.
+        yield from map(_undecided, _reducers([*_with_nested_patterns(steps)], pattern))
     elif isinstance(leaf, p.Union):
         yield from _united([next(_reducers_inside(part, pattern), None) for part in leaf.parts])
 

@@ -5,6 +5,7 @@ of ``CYPHER optimizer=off``.
 """
 
 from collections import Counter
+from itertools import product
 from random import Random
 
 import pytest
@@ -30,6 +31,14 @@ LIVE = "(g.ends IS NULL OR g.ends > $now)"
 MAY = f"EXISTS {{ {PATH} WHERE {LIVE} }}"
 MINE = f"{USER}-[:MEMBER*0..]->(p) WITH u, collect(DISTINCT p) AS mine"
 AMONG = f"EXISTS {{ (d)<-[:CONTAINS*0..]-()<-[g:VIEWER]-(p) WHERE p IN mine AND {LIVE} }}"
+EITHER = (
+    f"EXISTS {{ (u)-[g:VIEWER]->()-[:CONTAINS*0..]->(d) WHERE {LIVE} }}"
+    f" OR EXISTS {{ {PATH.replace('MEMBER*0..]->()', 'MEMBER*]->(:Group)')} WHERE {LIVE} }}"
+)
+NESTED = (
+    "EXISTS { (d)<-[:CONTAINS*0..]-()<-[g:VIEWER]-(p)"
+    f" WHERE {LIVE} AND EXISTS {{ (u)-[:MEMBER*0..]->(p) }} }}"
+)
 NEWEST = "RETURN d.id ORDER BY d.at DESC LIMIT 10"
 SORTED_DOCS = "MATCH (d:Doc) WHERE d.at IS NOT NULL WITH d ORDER BY d.at DESC"
 PAGES = [
@@ -41,6 +50,8 @@ PAGES = [
     f"{USER}, (d:Doc) CALL (u, d) {{ MATCH {PATH} WHERE {LIVE} RETURN g LIMIT 1 }} {NEWEST}",
     f"{USER}, (d:Doc) WHERE {MAY} OR (u)-[:OWNS]->(d) {NEWEST}",
     f"MATCH (d:Doc) WHERE {MAY.replace('(u)', '(:User {id: $u})')} {NEWEST}",
+    f"{USER}, (d:Doc) WHERE {EITHER} {NEWEST}",
+    f"{USER}, (d:Doc) WHERE {NESTED} {NEWEST}",
 ]
 EACH = "UNWIND $ds AS id MATCH (d:Doc {id: id})"
 BATCHES = [
@@ -110,17 +121,42 @@ def test_a_page_takes_few_rows_however_many_nodes_match(tenant, text, user):
     assert _most_rows(result.plan) < _DOCS // 10
 
 
-@pytest.mark.parametrize("text", PAGES[:4])
-def test_the_nodes_of_an_exact_reducer_are_not_tested_again(tenant, text):
-    result = tenant.result(f"PROFILE {text}", {"u": GUEST, "now": 5})
-    assert result.rows() == _expected_page(GUEST)
+@pytest.mark.parametrize("user", [GUEST, STAFF])
+@pytest.mark.parametrize("text", [text for text in PAGES if "x AS d" not in text])
+def test_an_exists_that_a_reducer_decides_does_not_search(tenant, text, user):
+    result = tenant.result(f"PROFILE {text}", {"u": user, "now": 5})
+    assert result.rows() == _expected_page(user)
+    inner_rows = []
     step = result.plan
-    while not step["operatorType"].startswith("SemiApply"):
-        step = step["children"][0]
-    assert _most_rows(step["children"][1]) == 0
+    while step["children"]:
+        step, *inner_plans = step["children"]
+        inner_rows += map(_most_rows, inner_plans)
+    assert inner_rows and not any(inner_rows)
+
+
+def test_a_page_is_not_sifted_if_too_much_leads_to_its_nodes(tenant, monkeypatch):
+    graph = tenant.fork()
+    graph.run(
+        "MATCH (d:Doc {id: $id}) FOREACH (_ IN range(1, 20000) | CREATE ()-[:CONTAINS]->(d))",
+        id=_expected_page(STAFF)[0][0],
+    )
+    sifted = []
+    sift = reducers._Sieve.ends_among
+    monkeypatch.setattr(
+        reducers._Sieve, "ends_among", lambda *a: sifted.append(sift(*a)) or sifted[-1]
+    )
+    assert graph.run(PAGES[0], u=STAFF, now=5) == _expected_page(STAFF)
+    assert sifted == [None]
 
 
 def test_a_large_search_is_not_finished_if_the_scan_soon_has_enough(tenant, monkeypatch):
+    monkeypatch.setattr(reducers, "_in_index_order", None)
+    assert tenant.run(PAGES[0], u=STAFF, now=5) == _expected_page(STAFF)
+
+
+def test_many_nodes_of_a_reducer_are_not_sorted_if_the_scan_soon_has_enough(tenant, monkeypatch):
+    monkeypatch.setattr(reducers, "_SEARCH_WORK", 1_000)  # the search finishes at once
+    monkeypatch.setattr(reducers, "_ends_among", None)
     monkeypatch.setattr(reducers, "_in_index_order", None)
     assert tenant.run(PAGES[0], u=STAFF, now=5) == _expected_page(STAFF)
 
@@ -180,6 +216,14 @@ def test_a_shared_search_raises_no_error_for_a_step_that_no_pair_needs():
 _CONDITIONS = [
     MAY,
     f"NOT {MAY}",
+    EITHER,
+    NESTED,
+    NESTED.replace("AND EXISTS", "AND NOT EXISTS"),
+    f"({MAY} OR (u)-[:OWNS]->(d)) AND NOT (u)-[:VIEWER]->(d)",
+    f"{MAY} OR NOT (u)-[:OWNS]->(d)",
+    f"{MAY} XOR (u)-[:OWNS]->(d)",
+    "(u)-[:OWNS]->(d) OR EXISTS { (u)-[:MEMBER|VIEWER|CONTAINS*]->(d) WHERE d.kind = 1 }",
+    "(u)-[:MEMBER*0..]->()-[:VIEWER]->()-[:CONTAINS*..3]-(d)",
     f"{MAY} OR (u)-[:OWNS]->(d)",
     f"{MAY} OR d.id % 5 = 0",
     f"{MAY} AND (u)-[:OWNS|VIEWER]->(d)",
@@ -223,6 +267,35 @@ _DENIED = [
 ]
 
 
+_STAGES = ["sifted", "looked up", "sorted"]
+_LAST_HOP = reducers._last_hop
+
+
+class _EndlessForwards:
+    """A network in which no search finishes, unless it goes backwards."""
+
+    def __init__(self, network):
+        self._network = network
+
+    def __getattr__(self, name):
+        return getattr(self._network, name)
+
+    def degrees(self, nodes):
+        return self._network.degrees(nodes) + 10**9
+
+
+def _force(monkeypatch, stage):
+    """Make reducers sift pages, look them up among their nodes, or sort those nodes at once."""
+
+    def endless_last_hop(*arguments):
+        hop = yield from _LAST_HOP(*arguments)
+        return hop._replace(network=_EndlessForwards(hop.network))
+
+    monkeypatch.setattr(reducers, "_last_hop", endless_last_hop if stage == "sifted" else _LAST_HOP)
+    monkeypatch.setattr(reducers, "_SORTED_AT_ONCE", 256 if stage == "sorted" else 0)
+    monkeypatch.setattr(reducers, "_SORT_ROWS", 1)
+
+
 def _random_graph(random):
     graph = _own_engine(Graph(*_SCHEMA, "CREATE INDEX FOR (d:Doc) ON (d.kind, d.at)"))
     sizes = {"User": 6, "Group": 6, "Folder": 10, "Doc": 60}
@@ -263,6 +336,10 @@ def _random_statement(random):
         return random.choice(BATCHES)
     if random.random() < 0.2:
         return f"{MINE} MATCH (d:Doc) WHERE {AMONG} {random.choice(_ENDS)}"
+    if random.random() < 0.1:
+        limit = random.choice(["LIMIT 1", "SKIP 1 LIMIT 1", "LIMIT 2"])
+        call = f"{random.choice(['', 'OPTIONAL'])} CALL (u, d) {{ MATCH {PATH} RETURN g {limit} }}"
+        return f"{USER} MATCH (d:Doc) {call} {random.choice(_ENDS[:3])}"
     start, condition, end = map(random.choice, (_STARTS, _CONDITIONS, _ENDS))
     return f"{start} MATCH (d:Doc) WHERE ({condition}) {end}"
 
@@ -282,12 +359,15 @@ def test_the_answers_are_those_of_the_plain_plan(seed, monkeypatch):
     graph = _random_graph(random)
     sort = reducers._in_index_order
     monkeypatch.setattr(reducers, "_in_index_order", lambda *a: used.update("r") or sort(*a))
+    sift = reducers._ends_among
+    monkeypatch.setattr(reducers, "_ends_among", lambda *a: used.update("s") or sift(*a))
     monkeypatch.setattr(index_order, "_PAGE_ROWS", 0)
     monkeypatch.setattr(shared_end, "_FEW_PAIRS", 2)
     unrestricted = graph.limits
-    for _ in range(25):
+    for _ in range(30):
         # These make a reducer finish before the first page, or after some.
         monkeypatch.setattr(reducers, "_PAGE_ROWS", random.choice([0, 4, 256]))
+        _force(monkeypatch, random.choice(_STAGES))
         denied = random.choice(_DENIED) if random.random() < 0.4 else frozenset()
         graph.limits = replace(
             unrestricted,
@@ -305,7 +385,7 @@ def test_the_answers_are_those_of_the_plain_plan(seed, monkeypatch):
         parameters = {"u": random.randrange(6), "now": 5, "ds": random.sample(range(70), 50)}
         expected = _last_rows(graph, [*before, OFF + text], parameters)
         assert _last_rows(graph, [*before, text], parameters) == expected, (before, text)
-    assert used["r"] >= 3
+    assert used["r"] >= 3 and used["s"] >= 3
 
 
 @pytest.mark.parametrize(
@@ -322,7 +402,12 @@ def test_the_answers_are_those_of_the_plain_plan(seed, monkeypatch):
         f"{USER} WHERE EXISTS {{ (u)-[*2..3]->(d) }}",
     ],
 )
-def test_a_reducer_proves_a_match_only_if_it_has_tested_the_whole_pattern(small, rest):
+@pytest.mark.parametrize("stage", _STAGES)
+@pytest.mark.sampled(30)
+def test_a_reducer_decides_a_match_only_if_it_has_tested_the_whole_pattern(
+    small, rest, stage, monkeypatch
+):
+    _force(monkeypatch, stage)
     text = (
         "MATCH (a:User) WITH collect(a) AS all MATCH (d:Doc) WITH all, d ORDER BY d.id"
         f" {rest} RETURN d.id LIMIT 500"
@@ -346,8 +431,9 @@ def test_ties_keep_the_order_of_the_index_wherever_a_reducer_takes_over(monkeypa
         patch.setitem(rewrite.RULES, "semi_join_reducers", lambda plan, _: plan)
         expected = answers()
     _own_engine(graph)
-    for rows in (0, 4, 256):
+    for rows, stage in product((0, 4, 256), _STAGES):
         monkeypatch.setattr(reducers, "_PAGE_ROWS", rows)
+        _force(monkeypatch, stage)
         assert answers() == expected
 
 
@@ -359,3 +445,19 @@ def test_an_error_in_a_reducer_is_raised_only_if_a_match_has_it(tenant):
     graph.run("MATCH ()-[:VIEWER {ends: 0}]->(f) CREATE (f)-[:CONTAINS]->(:Doc {at: 1e6})")
     with pytest.raises(GraphError, match="zero"):
         graph.run(text, u=GUEST, now=5)
+
+
+def test_an_error_in_sifting_is_raised_only_if_a_match_has_it(tenant):
+    graph = tenant.fork()
+    text = (
+        f"{USER}, (d:Doc) WHERE EXISTS {{ (u)-[:MEMBER*0..]->()-[:VIEWER]->()"
+        f"-[c:CONTAINS WHERE 1 / coalesce(c.ends, 1) = 1]->*(d) }} {NEWEST}"
+    )
+    graph.run(
+        "MATCH (d:Doc {id: $id}) CREATE (:Folder)-[:CONTAINS {ends: 0}]->(d)",
+        id=_expected_page(STAFF)[0][0],
+    )
+    assert graph.run(text, u=STAFF) == _expected_page(STAFF)
+    graph.run("MATCH (f:Folder {id: 9}) CREATE (f)-[:CONTAINS {ends: 0}]->(:Doc {at: 1e6})")
+    with pytest.raises(GraphError, match="zero"):
+        graph.run(text, u=STAFF)
