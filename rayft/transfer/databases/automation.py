@@ -3,6 +3,9 @@
 Triggers and the time-to-live schedule would change the target's data by themselves. Denials (DENY
 privileges) need their roles, which belong to the cluster. So none of them is copied. These
 functions query the source, and tell the user what to set up in the target.
+
+``omitted_automation`` is the entry point. A ``Query`` is a function that runs a Cypher statement in
+one database, and returns its rows as dictionaries.
 """
 
 from collections.abc import Sequence
@@ -29,32 +32,38 @@ OR action IN ['access', 'traverse', 'read', 'match', 'database_actions', 'graph_
 def omitted_automation(query: Query, in_target: Query | None = None) -> list[str]:
     """Describe what is omitted, as far as the user may list it.
 
-    The queries must run each statement in a transaction of its own, since one may be refused.
+    ``query`` runs in the source. ``in_target`` runs in the target of a copy, and is None for an
+    export. Both must run each statement in a transaction of its own, since one may be refused.
     """
-    found = []
+    omitted = []
     for row in _rows(query, "SHOW TTL"):
         if row["state"] != "disabled":
             at = f" AT {literal(row['at'])}" if row["at"] else ""
-            found.append(
+            omitted.append(
                 f"time to live, which is {row['state']}. To start it in the target, run ENABLE TTL "
                 f"EVERY {literal(row['every'])}{at}"
             )
     if triggers := _rows(query, "SHOW TRIGGERS"):
         names = ", ".join(literal(row["trigger name"]) for row in triggers)
-        found.append(f"the triggers {names}. DUMP DATABASE has their statements")
+        omitted.append(f"the triggers {names}. DUMP DATABASE has their statements")
     denials = read_denials(query, "HOME")
     if denials is None and in_target:
-        found.append(
+        omitted.append(
             "the denials, if there are any, without which hidden data is readable. To check them, "
             "the source's user needs SHOW PRIVILEGE"
         )
-    elif denials and (lacking := denials.difference((in_target and read_denials(in_target)) or ())):
-        found.append(
+    elif denials and (lacking := denials - _target_denials(in_target)):
+        omitted.append(
             f"the denials for {listed(sorted({role for role, *_ in lacking}))}, without which "
             "hidden data is readable. First give them to the target: SHOW PRIVILEGES AS COMMANDS "
             "has their statements"
         )
-    return found
+    return omitted
+
+
+def _target_denials(in_target: Query | None) -> set[Denial]:
+    """The denials of a copy's target; none for an export, or if they cannot be listed."""
+    return (read_denials(in_target) if in_target else None) or set()
 
 
 def database_name(query: Query) -> str:
@@ -68,7 +77,10 @@ def role_names(query: Query) -> set[str] | None:
 
 
 def read_denials(query: Query, *further_graphs: str) -> set[Denial] | None:
-    """Return the denials that hide data of a database, or None if they cannot be listed."""
+    """Return the denials that hide data of a database, or None if they cannot be listed.
+
+    These are the denials on all graphs, on this one, and on ``further_graphs``, such as "HOME".
+    """
     if not (name := database_name(query)):
         return None
     try:
@@ -90,6 +102,7 @@ def other_databases(query: Query, done: str, flag: str) -> list[str]:
 
 
 def _rows(query: Query, statement: str) -> Sequence[Row]:
+    """Run a statement. Returns no rows if the server lacks it, or the user may not run it."""
     try:
         return query(statement)
     except neo4j.exceptions.Neo4jError, RayftError:

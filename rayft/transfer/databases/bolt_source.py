@@ -39,16 +39,20 @@ logging.getLogger("neo4j").addHandler(logging.NullHandler())  # its errors are r
 def opened_source(
     address: ClusterAddress, login: tuple[str, str] | None, login_remedy: str
 ) -> Iterator[BoltSource]:
-    """Yield a handle or a driver. Their errors are raised as ``FileProblem``."""
+    """Yield a handle if the server is Rayft, or else a driver. Errors become ``FileProblem``.
+
+    ``login`` is a user and a password. ``login_remedy`` ends the message about a refused login.
+    """
     place = replace(place_at(address, token_of(login)), routed=False)
-    first = None
+    # The greeting of a first connection tells whether the server is Rayft.
+    connection = None
     try:
         with suppress(ConnectionLost):  # Neo4j 4 speaks none of the handle's versions of Bolt
-            first = BoltConnection(place.known[0])
+            connection = BoltConnection(place.known[0])
     except Refused as error:
         raise FileProblem(f"{address} refused the login: {error} {login_remedy}") from None
-    with BaseHandle._made(JobPool(place, first)) as db:
-        if first is not None and first.is_rayft:
+    with BaseHandle._made(JobPool(place, connection)) as db:
+        if connection is not None and connection.is_rayft:
             try:
                 yield db
             except (NotReachable, QueryError) as error:
@@ -98,8 +102,8 @@ def one_state(
 ) -> Iterator[Transaction | neo4j.Transaction]:
     """Open a read transaction, in which all statements see the same snapshot."""
     if isinstance(source, BaseHandle):
-        with source.use(database).independent().transaction(read=True) as own:
-            yield own
+        with source.use(database).independent().transaction(read=True) as snapshot:
+            yield snapshot
     else:
         with _session(source, database) as session, session.begin_transaction() as transaction:
             yield transaction

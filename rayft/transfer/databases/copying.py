@@ -37,11 +37,14 @@ from rayft.transfer.unfinished import first_imported_id, unfinished
 def copy_database(
     target: JobHandle | None, source: ClusterAddress, options: ImportOptions, output: ToolOutput
 ) -> tuple[ImportReport, bool]:
-    """Copy a database, and return the report, and whether its schema and counts are complete."""
-    nested = stores_nested(target)
+    """Copy a database, and return the report, and whether its schema and counts are complete.
+
+    Without a ``target``, the source is only read and checked.
+    """
+    nested = stores_nested(target)  # whether the target's properties may be maps and nested lists
     existing = _check_target(target, str(source), options) if target else SourceSchema()
     with ExitStack() as files:
-        graph, wanted = _read(files, source, target, options, nested, output)
+        graph, wanted = _read_source(files, source, target, options, nested, output)
         schema = missing_schema(wanted, existing, nested)
         if schema.problems:
             output.warn("\n  ".join(["This cannot be copied:", *schema.problems]))
@@ -56,14 +59,15 @@ def copy_database(
                 "nothing was imported, because parts of the source's schema are not supported. "
                 f"{option('yes', True)} copies everything that is supported"
             )
-        return _write(target, graph, schema, str(source), options.bad_tolerance, output)
+        return _write_target(target, graph, schema, str(source), options.bad_tolerance, output)
 
 
 def _check_target(target: JobHandle, source: str, options: ImportOptions) -> SourceSchema:
     """Return the target's schema. Raises ``FileProblem`` if the copy should not go there."""
-    cut_off = unfinished(target)
-    goes_on(target, [name for name, files in cut_off.items() if files == source])
-    if not (cut_off or options.append) and target.run("MATCH (n) RETURN 1 LIMIT 1", {}):
+    interrupted = unfinished(target)
+    # This raises if an import of anything else was interrupted.
+    goes_on(target, [name for name, files in interrupted.items() if files == source])
+    if not (interrupted or options.append) and target.run("MATCH (n) RETURN 1 LIMIT 1", {}):
         raise FileProblem(
             "nothing was imported: the graph is not empty, and a copy does not merge with "
             f"existing nodes. {option('append', True)} adds the copy anyway"
@@ -71,7 +75,7 @@ def _check_target(target: JobHandle, source: str, options: ImportOptions) -> Sou
     return read_schema(lambda text: target.db.query(text).data())
 
 
-def _read(
+def _read_source(
     files: ExitStack,
     source: ClusterAddress,
     target: JobHandle | None,
@@ -104,7 +108,7 @@ def _read(
     return graph, schema
 
 
-def _write(
+def _write_target(
     target: JobHandle,
     graph: SourceGraph,
     schema: SourceSchema,
@@ -112,13 +116,15 @@ def _write(
     skipped_max: int | None,
     output: ToolOutput,
 ) -> tuple[ImportReport, bool]:
+    """Write the schema and the graph, or resume that, and return what ``copy_database`` does."""
+    # The import is named by a digest of the rows, so it resumes only if the source is unchanged.
     name = graph.digest.hexdigest()[:24]
     if unfinished(target).keys() - {name}:
         raise FileProblem(
             f"{source} has changed since its copy was interrupted, so the copy cannot resume. Add "
             f"{option('undo', True)} to delete what was imported and begin again"
         )
-    if not unfinished(target):
+    if not unfinished(target):  # a resumed copy has passed this dry run already
         check(KeyedRows([graph]), target).refuse_bad_rows(skipped_max)
     begin_load(target, source, (), name)
     # Create constraints first, so that they check the imported rows. Create indexes last, because
@@ -127,6 +133,7 @@ def _write(
     with output.rows_bar(graph.counts.total) as progress:
         importer = Importer(target, name, source, skipped_max=skipped_max, progress=progress)
         report = import_rows(importer, KeyedRows([graph]))
+    # Count only what this copy has created, since the target may have had nodes before.
     copied = count_graph(lambda query: target.run(query, {}), first_imported_id(target))
     refused += _create_all(target, schema.indexes, output)
     differences = graph.counts.differences(copied)

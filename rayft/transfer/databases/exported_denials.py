@@ -4,6 +4,9 @@ An export of a graph notes its database's denials in one of the first two lines 
 its folder's schema file. An import into a cluster that has those roles is refused until its own
 database has the same denials. The note has only digests, since the export's readers need not be
 allowed to list roles, or the names and values in their rules.
+
+An export calls ``denials_of``, and writes the result's ``line``. An import calls ``noted_denials``
+to read such lines, and ``shed_denials`` to learn which of those denials its database lacks.
 """
 
 import hashlib
@@ -55,8 +58,9 @@ def _digest(*texts: str) -> str:
 
 def denials_of(query: Query) -> ExportedDenials | None:
     """Return a database's denials, or None if it has none or its user may not list them."""
-    found = sorted((_digest(one[0]), _digest(*one)) for one in read_denials(query, "HOME") or ())
-    return ExportedDenials(_digest(database_name(query)), found) if found else None
+    denials = read_denials(query, "HOME") or ()
+    digests = sorted((_digest(role), _digest(role, *rule)) for role, *rule in denials)
+    return ExportedDenials(_digest(database_name(query)), digests) if digests else None
 
 
 class WithSecondLine(io.TextIOBase):
@@ -102,12 +106,14 @@ def schema_files(paths: Iterable[Path]) -> list[Path]:
 
 def shed_denials(exports: Iterable[ExportedDenials], query: Query) -> str:
     """Describe the exports' denials that the database of ``query`` lacks; empty if it has all."""
-    exposed: set[str] = set()
+    exposed: set[str] = set()  # the roles that could read what was hidden from them
     for export in exports:
+        # A denial on the HOME graph counts only in the database that was exported.
         is_source = _digest(database_name(query)) == export.database
         other_graphs = ["HOME"] if is_source else []
         present = {_digest(*one) for one in read_denials(query, *other_graphs) or ()}
         lacking = {role for role, denial in export.denials if denial not in present}
+        # ``lacking`` has the digests of roles. A role that this cluster lacks exposes nothing.
         if (roles := role_names(query)) is not None:
             exposed |= {role for role in (*roles, ANY_USER) if _digest(role) in lacking}
         elif lacking:

@@ -70,9 +70,9 @@ class EntityCounts:
         own = self.by_name
         others = other.by_name
         return [
-            (_shown(key[0], filter(None, key[1:])), own[key], others[key])
-            for key in sorted(own.keys() | others.keys())
-            if own[key] != others[key]
+            (_shown(entity, [name] if name else []), own[entity, name], others[entity, name])
+            for entity, name in sorted(own.keys() | others.keys())
+            if own[entity, name] != others[entity, name]
         ]
 
 
@@ -104,8 +104,9 @@ class SourceGraph(ExitStack):
         self._source = source
         self._database = database
         self._spool = self.enter_context(closing(SpoolFile()))
-        self._places: dict[str, list[range]] = {entity: [] for entity in _PATTERNS}
-        self._read = EntityCounts()
+        # For nodes and for relationships, the byte range of each block in the spool.
+        self._block_ranges: dict[str, list[range]] = {entity: [] for entity in _PATTERNS}
+        self._read_counts = EntityCounts()  # of the rows that were read
         # Maps a description of each omitted property to (occurrences, id of the first entity).
         self._left_out: dict[str, tuple[int, int]] = {}
         self.digest = hashlib.sha256()
@@ -118,13 +119,13 @@ class SourceGraph(ExitStack):
         """
         with one_state(self._source, self._database) as transaction:
             for entity, query in (("node", _NODES), ("relationship", _RELATIONSHIPS)):
-                self._write(entity, self._rows(entity, transaction.run(query)), progress)
+                self._write_blocks(entity, self._rows(entity, transaction.run(query)), progress)
             self.counts = count_graph(transaction.run)
         problems = [
             f"{what}: {count:,} times, first at id {first}"
             for what, (count, first) in self._left_out.items()
         ]
-        for what, read, counted in self._read.differences(self.counts)[:1]:
+        for what, read, counted in self._read_counts.differences(self.counts)[:1]:
             problems.append(
                 f"changes made meanwhile: {read:,} {what} were read, and now there are "
                 f"{counted:,}. Stop the writes to the source for an exact copy"
@@ -141,29 +142,30 @@ class SourceGraph(ExitStack):
         """Count and encode each record as (id, labels or type, properties, ids of any ends)."""
         for record in records:
             try:
-                key, names, properties, *ends = record
+                entity_id, names, properties, *ends = record
             except neo4j.exceptions.BrokenRecordError:
-                key, names, *ends = (record[at] for at in range(len(record)) if at != 2)
-                properties = self._readable_properties(entity, key, names)
-            self._read.add(entity, names)
+                # The driver could not decode the properties, which are column 2. Take the others.
+                entity_id, names, *ends = (record[at] for at in range(len(record)) if at != 2)
+                properties = self._readable_properties(entity, entity_id, names)
+            self._read_counts.add(entity, names)
             if not _PLAIN.issuperset(map(type, properties.values())):
-                properties = self._storable(entity, key, names, properties)
-            yield _encode((key, names, properties, *ends))
+                properties = self._storable(entity, entity_id, names, properties)
+            yield _encode((entity_id, names, properties, *ends))
 
-    def _readable_properties(self, entity: str, key: int, names: list[str]) -> dict[str, Any]:
+    def _readable_properties(self, entity: str, entity_id: int, names: list[str]) -> dict[str, Any]:
         """Fetch the properties one by one, because the driver cannot decode one of them."""
         properties = {}
         query = _PROPERTIES.format(_PATTERNS[entity])
-        for record in read_alone(self._source, self._database, query, id=key):
+        for record in read_alone(self._source, self._database, query, id=entity_id):
             try:
                 properties[record[0]] = record[1]
             except neo4j.exceptions.BrokenRecordError:
                 reason = "a year outside 1 to 9999, or an unknown time zone"
-                self._leave_out(entity, key, names, record[0], reason)
+                self._leave_out(entity, entity_id, names, record[0], reason)
         return properties
 
     def _storable(
-        self, entity: str, key: int, names: list[str], properties: Mapping[str, Any]
+        self, entity: str, entity_id: int, names: list[str], properties: Mapping[str, Any]
     ) -> dict[str, Any]:
         """Return the properties that Rayft can store, encoded for the temporary file."""
         kept = {}
@@ -174,19 +176,24 @@ class SourceGraph(ExitStack):
                 reason = "a type that Rayft lacks, or a value beyond its limits"
                 if isinstance(error, NestedValueError):
                     reason = f"a map, an enum, or a nested or mixed list (see {NESTED_REMEDY})"
-                self._leave_out(entity, key, names, name, reason)
+                self._leave_out(entity, entity_id, names, name, reason)
         return kept
 
-    def _leave_out(self, entity: str, key: int, names: list[str], name: str, reason: str) -> None:
-        """Record that the property ``name`` of the entity with the id ``key`` is not copied."""
+    def _leave_out(
+        self, entity: str, entity_id: int, names: list[str], name: str, reason: str
+    ) -> None:
+        """Record that the property ``name`` of an entity is not copied."""
         what = f"the property {cypher_name(name).translate(CONTROLS)} of {_shown(entity, names)}"
         what = f"{what} where it has {reason}"
         if what not in self._left_out and len(self._left_out) >= _PROBLEMS_MAX:
             what = "other properties"
-        count, first = self._left_out.get(what, (0, key))
+        count, first = self._left_out.get(what, (0, entity_id))
         self._left_out[what] = count + 1, first
 
-    def _write(self, entity: str, rows: Iterable[bytes], progress: Callable[[int], None]) -> None:
+    def _write_blocks(
+        self, entity: str, rows: Iterable[bytes], progress: Callable[[int], None]
+    ) -> None:
+        """Append encoded rows to the spool, in blocks of about ``_BLOCK_BYTES``."""
         block: list[bytes] = []
         size = 0
         for row in rows:
@@ -202,14 +209,17 @@ class SourceGraph(ExitStack):
     def _write_block(self, entity: str, rows: list[bytes]) -> None:
         data = _encode(rows)
         self.digest.update(data)
-        self._places[entity].append(self._spool.add(zstandard.compress(data, 1)))
+        self._block_ranges[entity].append(self._spool.add(zstandard.compress(data, 1)))
 
     def _batches(self, entity: str) -> Iterator[Batch]:
-        for data in map(self._spool.get, self._places[entity]):
+        """Read the spool. A node is identified by its id, and a relationship by its ends' ids."""
+        for data in map(self._spool.get, self._block_ranges[entity]):
             rows = map(_decode_row, _decode_block(zstandard.decompress(data)))
             yield from batches_of(
-                EntityRow([*map(str, ends or [key])], names, properties, Origin(entity, key))
-                for key, names, properties, *ends in rows
+                EntityRow(
+                    [*map(str, ends or [entity_id])], names, properties, Origin(entity, entity_id)
+                )
+                for entity_id, names, properties, *ends in rows
             )
 
 
@@ -221,5 +231,6 @@ def _extension(value: Any, nested: bool) -> msgpack.Ext:
 
 
 def _shown(entity: str, names: Iterable[str]) -> str:
+    """Name some entities for a message, as in ``:Person nodes``."""
     written = "".join(f":{cypher_name(name)}" for name in names).translate(CONTROLS)
     return f"{written} {entity}s".lstrip()

@@ -3,6 +3,8 @@
 Neo4j and Rayft return the CREATE statements. Memgraph returns only labels and properties, from
 which this module generates the statements. They are first tried on an empty in-process graph that
 has the target's schema, so the import knows before its first write which of them will fail.
+
+``copying.py`` calls ``read_schema`` for the source and the target, and then ``missing_schema``.
 """
 
 import re
@@ -22,7 +24,7 @@ else:
     neo4j = LazyModule("neo4j")  # an import of files does not need the driver
 
 Row = Mapping[str, Any]
-Query = Callable[[str], Sequence[Row]]
+Query = Callable[[str], Sequence[Row]]  # runs a statement in one database
 
 GRAPH_TYPE_STATEMENTS: Final = "SHOW CURRENT GRAPH TYPE YIELD createStatements"
 _CREATING_ACTIONS: Final = ("create", "add", "close")
@@ -35,6 +37,7 @@ _EXISTS: Final = re.compile(r"\.(EquivalentSchemaRule|Index|Constraint)AlreadyEx
 _BTREE_OPTIONS: Final = re.compile(r" OPTIONS \{indexConfig: \{`spatial\..*btree.*\}$")
 # Memgraph shows a text index as ``label_text (name: titles)``.
 _TEXT_INDEX: Final = re.compile(r"(?:label_|edge-type_)?text \(name: (.+)\)")
+# The names in Cypher of the types that Memgraph spells otherwise.
 _TYPES: Final = {
     "LOCALTIME": "LOCAL TIME",
     "LOCALDATETIME": "LOCAL DATETIME",
@@ -61,11 +64,13 @@ def read_schema(query: Query, nested: bool = False) -> SourceSchema:
     """
     try:
         return _neo4j_schema(query)
-    except (neo4j.exceptions.Neo4jError, QueryError) as first:
+    except (neo4j.exceptions.Neo4jError, QueryError) as neo4j_error:
         try:
             return _memgraph_schema(query, nested)
-        except (neo4j.exceptions.Neo4jError, QueryError) as second:
-            error = second if "Memgraph" in (second.code or "") else first
+        except (neo4j.exceptions.Neo4jError, QueryError) as memgraph_error:
+            # Report the error of the commands that were meant for this product.
+            is_memgraph = "Memgraph" in (memgraph_error.code or "")
+            error = memgraph_error if is_memgraph else neo4j_error
             reason = _first_line(str(error.message))
             return SourceSchema(
                 problems=[f"indexes and constraints, which cannot be listed: {reason}"]
@@ -93,7 +98,8 @@ def missing_schema(
         transaction = Transaction(engine, root, ids, now=0, random=rng, limits=limits)
         return bool(transaction.run(prepared).statistics)
 
-    def tried(statements: Sequence[str], problems: list[str]) -> Iterator[str]:
+    def effective(statements: Sequence[str], problems: list[str]) -> Iterator[str]:
+        """Run statements, yield those that change the schema, and add failures to ``problems``."""
         for statement in statements:
             try:
                 if create(statement):
@@ -106,10 +112,10 @@ def missing_schema(
                     problems.append(f"{_first_line(statement)}: {_first_line(error.message)}")
 
     # First give the empty graph the target's schema, and ignore any problems with that.
-    list(tried([*existing.constraints, *existing.indexes], []))
+    list(effective([*existing.constraints, *existing.indexes], []))
     problems = list(wanted.problems)
-    constraints = list(tried(wanted.constraints, problems))
-    return SourceSchema(constraints, list(tried(wanted.indexes, problems)), problems)
+    constraints = list(effective(wanted.constraints, problems))
+    return SourceSchema(constraints, list(effective(wanted.indexes, problems)), problems)
 
 
 def _first_line(text: str) -> str:
@@ -129,7 +135,7 @@ def _neo4j_schema(query: Query) -> SourceSchema:
     ]
     schema = SourceSchema()
     graph_type = _graph_type(query)
-    if graph_type:
+    if graph_type:  # its statements also create the constraints that depend on it
         constraints = [row for row in constraints if row.get("classification") != "dependent"]
     for rows, statements in ((constraints, schema.constraints), (indexes, schema.indexes)):
         for row in rows:
@@ -159,6 +165,7 @@ def _memgraph_schema(query: Query, nested: bool) -> SourceSchema:
             schema.problems.append(_first_line(f"the constraint {list(row.values())}"))
     rows = query("SHOW INDEX INFO")
     for row in rows:
+        # Rayft always indexes labels and types. Vector indexes have a listing of their own.
         if row["index type"] in ("label", "edge-type") or row["index type"].endswith("vector"):
             continue
         if statement := _memgraph_index(row, nested):
@@ -171,6 +178,7 @@ def _memgraph_schema(query: Query, nested: bool) -> SourceSchema:
 
 
 def _memgraph_constraint(row: Row) -> str:
+    """The statement for a row of SHOW CONSTRAINT INFO; empty if its kind is unknown."""
     properties = ", ".join(f"n.{name}" for name in _quoted(row["properties"]))
     data_type = row.get("data_type") or ""
     rule = {
@@ -182,6 +190,7 @@ def _memgraph_constraint(row: Row) -> str:
 
 
 def _memgraph_index(row: Row, nested: bool) -> str:
+    """The statement for a row of SHOW INDEX INFO; empty if Rayft has no such index."""
     # Rayft's indexes can be scanned in both directions.
     kind = row["index type"].removesuffix(" (DESC)")
     if not row["label"]:

@@ -2,6 +2,8 @@
 
 ``str(address)`` has no secret, and is the only form that messages, mapping files and the records
 of an import may contain. Errors of libraries pass through ``reading``, which removes secrets.
+
+``is_address`` tells a URL from a local path, and ``SourceAddress.parse`` splits it into its parts.
 """
 
 import re
@@ -25,15 +27,16 @@ _ALIASES: Final = {"postgres": "postgresql", "mariadb": "mysql", "s3a": "s3"}
 _SCHEME: Final = re.compile(r"(?:jdbc:)?([a-z][a-z\d]*)(?:\+\w+)?://", re.IGNORECASE)
 _HOST: Final = r"(?:\[[^\]@]*\]|[^\[:@/?#,]*)(?::\d+)?"
 _HOSTS: Final = rf"(?P<host>{_HOST}(?:,{_HOST})*)"
+# These patterns match what follows ``://`` for a database, for HTTP, and for S3 or Iceberg.
 # Passwords may contain unescaped @, / and ?. So the login ends at the first @ that is followed by a
 # valid host and path.
-_OF_DATABASE: Final = re.compile(
+_DATABASE_URL: Final = re.compile(
     rf"(?:(?P<login>.*?)@)??{_HOSTS}(?P<path>/[^?@]*)?(?:\?(?P<query>[\w-]+=.*|))?", re.DOTALL
 )
-_OF_WEB: Final = re.compile(
+_WEB_URL: Final = re.compile(
     rf"(?:(?P<login>.*?)@)??{_HOSTS}(?P<path>/[^?#]*)?(?:\?(?P<query>[^#]*))?(?:#.*)?", re.DOTALL
 )
-_OF_STORE: Final = re.compile(r"(?P<host>[\w.-]+)(?P<path>/.*)?", re.DOTALL)
+_STORE_URL: Final = re.compile(r"(?P<host>[\w.-]+)(?P<path>/.*)?", re.DOTALL)
 _SECRET_NAME: Final = re.compile(r"passw|pwd|secret|token|scram", re.IGNORECASE)
 _PASSWORD_SETTING: Final = re.compile(r"(?:password|pwd) *=", re.IGNORECASE)
 _HIDDEN: Final = "***"
@@ -67,17 +70,21 @@ class SourceAddress:
         if scheme not in _SCHEMES:
             known = ", ".join(f"{one}://" for one in _SCHEMES)
             raise FileProblem(f"tables cannot be read from {scheme}://, only from {known}")
-        form = _OF_DATABASE if scheme in _DATABASES else _OF_WEB if "http" in scheme else _OF_STORE
+        form = (
+            _DATABASE_URL if scheme in _DATABASES else _WEB_URL if "http" in scheme else _STORE_URL
+        )
         if (found := form.fullmatch(text, start.end())) is None:
-            rest = "NAME/PATH, without a login" if form is _OF_STORE else "USER@HOST:PORT/NAME"
+            rest = "NAME/PATH, without a login" if form is _STORE_URL else "USER@HOST:PORT/NAME"
             raise FileProblem(f"the address is not valid. Its form is {scheme}://{rest}")
         parts = found.groupdict("")
         user, _, password = map(unquote, parts.get("login", "").partition(":"))
         address = cls(scheme, parts["host"], parts["path"], parts.get("query", ""), user, password)
+        # As in ``/shop&password=x``, a misplaced password would be printed as a part of the path.
         if address.is_database and has_password(unquote(str(address))):
             raise FileProblem(
                 "the address is not valid. Put ? before its first parameter, and & before the next"
             )
+        # This text is an earlier ``str(address)``, which a mapping file has saved.
         if _HIDDEN in (address.user, address.query):
             raise FileProblem(
                 f"a mapping does not save the login or query of {address}, which may be secret. "
@@ -106,6 +113,7 @@ class SourceAddress:
         return replace(self, user=user, password=password)
 
     def __str__(self) -> str:
+        """The URL without secrets. On the web, the user and the query may be tokens, too."""
         user = _HIDDEN if self.user or self.password else ""
         query = _HIDDEN if self.query else ""
         if self.is_database:
@@ -115,6 +123,7 @@ class SourceAddress:
         return f"{self.scheme}://{user and user + '@'}{self.host}{self.path}{query and '?' + query}"
 
     def without_secrets(self, text: str) -> str:
+        """Replace this address's secrets in a message, plain or percent-encoded, by ``***``."""
         secrets = [value for name, value in self.parameters.items() if _SECRET_NAME.search(name)]
         secrets += [self.password] if self.is_database else [self.password, self.user, self.query]
         for secret in sorted(filter(None, secrets), key=len, reverse=True):

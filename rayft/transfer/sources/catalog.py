@@ -3,6 +3,9 @@
 ``postgresql.py`` and ``mysql.py`` fill a ``Relation`` for each table or view from the database's
 catalog. ``sql_tables.py`` chooses among them, and the import derives a table's mapping to the graph
 from its keys.
+
+A *subscriber* is the process that follows a PostgreSQL database (``transfer/follow``). The
+*proposal* is the mapping that an import derives for its tables (``mapping/proposal.py``).
 """
 
 from collections.abc import Container, Sequence
@@ -43,8 +46,8 @@ class Relation:
     why_left_out: str = ""
     is_table: bool = False  # whether it can declare keys and NOT NULL, which a view cannot
     is_partition: bool = False
-    is_lockable: bool = False
-    notes: list[str] = field(default_factory=list)
+    is_lockable: bool = False  # whether this user may run PostgreSQL's LOCK TABLE on it
+    notes: list[str] = field(default_factory=list)  # remarks about it for the user
     hides_rows: bool = False  # whether row-level security applies to this user
     unreadable: dict[str, str] = field(default_factory=dict)  # why some columns cannot be read
     column_names: Sequence[str] = ()
@@ -88,12 +91,13 @@ class Relation:
             # PostgreSQL does not apply a table's foreign keys to the tables that inherit from it.
             self.foreign_keys = [replace(key, is_enforced=False) for key in self.foreign_keys]
             self.notes.append(f"its rows include those of {len(inheriting):,} inheriting tables")
-        own = {*self.column_names}
+        # A member's foreign key applies to all rows, but only that member enforces it.
+        own_columns = {*self.column_names}
         for key in (key for member in members for key in member.foreign_keys):
             is_new = all(key.columns != known.columns for known in self.foreign_keys)
-            if is_new and own >= {*key.columns}:
+            if is_new and own_columns >= {*key.columns}:
                 self.foreign_keys.append(replace(key, is_enforced=False))
-        for name in sorted({name for one in inheriting for name in one.column_names} - own):
+        for name in sorted({name for one in inheriting for name in one.column_names} - own_columns):
             self.unreadable[name] = "only inheriting tables have it"
 
 

@@ -6,6 +6,9 @@ exactly.
 Databases send decimals, dates, arrays and JSON as text, because Arrow's types cannot hold all their
 values. Arrow parses an ordinary batch at once (``packed``). Only a batch with a special value, such
 as ``infinity``, is converted cell by cell.
+
+``spool.py`` calls ``packed`` before it stores a batch in its temporary file, and ``cells`` each
+time it reads the batch back. For example, the decimals ``'7'`` and ``'7.5'`` become 7 and 7.5.
 """
 
 import json
@@ -37,7 +40,7 @@ TIME_SPAN: Final = "time span"  # a time of day, or a duration if negative or 24
 # A list of floats. As text, it is a JSON array, or little-endian 32-bit floats in hexadecimal.
 EMBEDDING: Final = "embedding"
 OTHER: Final = "other"  # the graph has no such type
-_FLOAT_DECIMAL: Final = "decimal as double"
+_FLOAT_DECIMAL: Final = "decimal as double"  # a decimal that the mapping wants as a float
 
 _INFINITE: Final = {"infinity": "9999-12-31 23:59:59.999999", "-infinity": "0001-01-01 00:00:00"}
 _DATED: Final = ("date", "localdatetime", "datetime")
@@ -67,7 +70,7 @@ class CellReader:
 
     def __init__(self, kind: SourceType, nested: bool, note: Callable[[str, str], None]) -> None:
         self._kind = kind
-        self._nested = nested
+        self._nested = nested  # whether the database stores maps and nested lists
         self._note = note
         # The types of the values that were converted from text so far. ``dict`` stands for all
         # nested values.
@@ -88,6 +91,7 @@ class CellReader:
             return array
         if name == DECIMAL and _all_match(array, _INTEGER):
             name = "long"
+        # A date that begins with 0 may be MySQL's 0000-00-00, which ``_moment`` must see.
         if name in types and (name not in _DATED or _all_match(array, "^[1-9]")):
             with suppress(arrow.ArrowInvalid):
                 if self._kind.is_real:  # Arrow prints the fewest digits that identify a value
@@ -102,6 +106,7 @@ class CellReader:
         """
         name = self._kind.name
         is_array = self._kind.is_array
+        # Choose the type ``name`` as which the text is read.
         if arrow.types.is_decimal(array.type):
             array = array.cast(arrow.string())
             name = DECIMAL
@@ -112,8 +117,9 @@ class CellReader:
             name = DECIMAL
         elif name == GEOMETRY and wanted not in (GEOMETRY, "point"):
             name = OTHER  # mappings of 0.7.0 have the type native, and keep the hexadecimal text
+        # Let Arrow convert the whole batch wherever that gives the same values.
         is_text = arrow.types.is_string(array.type)
-        if not is_text and "decimal" in str(array.type):
+        if not is_text and "decimal" in str(array.type):  # lists or structs that hold decimals
             return array_values(array, lambda leaf: list(self.cells(leaf)))
         if not is_text or wanted == "string" or (name in ("", "string") and not is_array):
             return array_cells(array)
@@ -176,6 +182,7 @@ class CellReader:
         return cell
 
     def _parsed(self, text: str, name: str) -> Any:
+        """Parse text of a type that may fail to hold it. ``_value`` handles the errors."""
         if name == JSON:
             if text == "null":
                 self._note("has JSON's null, which is a missing value", "")
@@ -207,6 +214,7 @@ class CellReader:
         return shape.point
 
     def _moment(self, text: str, name: str) -> Any:
+        """Parse a date or a date-time. Raises ``ValueError`` for one such as ``0044-03-15 BC``."""
         if text.startswith("0000-00-00"):
             self._note("has the date 0000-00-00, which is a missing value", "")
             return None

@@ -2,6 +2,8 @@
 
 An S3 folder is first mirrored as a tree of empty placeholder files. So the rules for local folders
 decide which files to import, and only those are downloaded.
+
+An import calls ``Downloads.local_path`` for each address, and ``fetch`` for the files it reads.
 """
 
 import mimetypes
@@ -34,8 +36,8 @@ class Downloads:
     def __init__(self) -> None:
         self.close: Callable[[], object] = lambda: None
         self._addresses: dict[str, str] = {}  # maps local paths to their URLs
-        self._listed: set[Path] = set()
-        self._pending: set[Path] = set()
+        self._listed: set[Path] = set()  # all placeholders that were created
+        self._pending: set[Path] = set()  # those of them that are not downloaded yet
 
     @cached_property
     def _folder(self) -> Path:
@@ -56,7 +58,7 @@ class Downloads:
         A file on the web is downloaded at once. Files on S3 are placeholders until ``fetch``.
         """
         with reading(str(address), address):
-            return self._list(address) if address.scheme == "s3" else self._from_web(address)
+            return self._mirror_s3(address) if address.scheme == "s3" else self._from_web(address)
 
     def fetch(self, paths: Iterable[Path]) -> None:
         """Download the files among ``paths`` that are placeholders. Raises ``FileProblem``."""
@@ -70,7 +72,8 @@ class Downloads:
         s3fs = library("s3fs", "S3", "s3fs")
         return s3fs.S3FileSystem(skip_instance_cache=True, use_listings_cache=False)
 
-    def _list(self, address: SourceAddress) -> Path:
+    def _mirror_s3(self, address: SourceAddress) -> Path:
+        """Create a placeholder for each object under an S3 address, and return its local path."""
         top = f"{address.host}{address.path}".rstrip("/")
         is_file = False
         # If this check fails, the listing below reports why.
@@ -81,6 +84,7 @@ class Downloads:
             raise FileNotFoundError("there is no such file or folder")
         if len(keys) > _OBJECTS_MAX:
             raise FileProblem(f"{address} has over {_OBJECTS_MAX:,} files: name folders within it")
+        # Parquet files may be a part of a lake table, which only the folders above them can tell.
         if any(key.endswith(".parquet") for key in keys):
             keys += self._metadata_above(top)
         paths = [self._path_of(key) for key in keys if not key.endswith("/")]
@@ -113,9 +117,11 @@ class Downloads:
         return self._folder / "s3" / key
 
     def _from_web(self, address: SourceAddress) -> Path:
+        """Download a file into a folder of its own, and return its path."""
         target = f"{address.path}?{address.query}" if address.query else address.path
         url = f"{address.scheme}://{address.host}" + quote(target, safe="%/?&=:;,+@!$'()*[]")
         login = f"{address.user}:{address.password}" if address.user or address.password else ""
+        # The final name depends on the response's headers.
         part = self._folder / "part"
         with part.open("wb") as file:
             headers = download(url, file, _WEB_RULES, login=login)
@@ -131,10 +137,10 @@ def _file_name(address: SourceAddress, headers: Message) -> str:
     if is_nameless(Path(name)):  # the local folder does not have the name of the remote one
         ending = "".join(Path(name).suffixes[-2 if name.endswith(".gz") else -1 :])
         name = table_name(Path(f"/table/{unquote(address.path)}")) + ending
-    given = PurePosixPath(headers.get_filename("")).suffix
+    header_suffix = PurePosixPath(headers.get_filename("")).suffix
     if PurePosixPath(name).suffix:
         return name
-    ending = given or mimetypes.guess_extension(headers.get_content_type()) or ""
+    ending = header_suffix or mimetypes.guess_extension(headers.get_content_type()) or ""
     # Ignore a script extension that comes from the server's headers. Scripts are executed, so only
     # the user's URL may mark a file as one.
     return name if ending.lower().startswith((".cy", ".cql")) else name + ending

@@ -47,7 +47,8 @@ class ExternalSources:
     """Opens databases, lake tables and remote files. Leaving its ``with`` block deletes the copies.
 
     This class is used only on clients. It is not available for uploads to a server, because the
-    metadata of a lake table can name any file or URL. Methods raise ``FileProblem``.
+    metadata of a lake table can name any file or URL. Methods raise ``FileProblem``. Their
+    argument ``nested`` says whether the target database stores maps and nested lists.
     """
 
     def __init__(
@@ -91,6 +92,7 @@ class ExternalSources:
             return SourceTables([table])
         address = address.with_login(self._login)
         deadline = time.monotonic() + _CHANGING_SECONDS_MAX
+        # The spool's digest names the import, so it must not include the rows of failed attempts.
         digest = self.spool.digest.copy()
         while True:
             try:
@@ -118,6 +120,7 @@ class ExternalSources:
                 connection.close()
 
     def recognize(self, catalog: Sequence[Relation], chosen: Sequence[Relation]) -> None:
+        """Give the relations the labels and types under which earlier imports have stored them."""
         recognize_tables(self._database, catalog, chosen)
 
     def connect(self, address: SourceAddress) -> SqlConnection:

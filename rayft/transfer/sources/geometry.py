@@ -52,6 +52,7 @@ def read_geometry(text: str) -> Geometry:
 
 
 def _geometry(data: BytesIO) -> Geometry:
+    """Read one geometry: its byte order, its type with flags, any SRID, and its coordinates."""
     order = "<" if data.read(1) == b"\1" else ">"
 
     def read(form: str) -> tuple[Any, ...]:
@@ -61,9 +62,10 @@ def _geometry(data: BytesIO) -> Geometry:
     (srid,) = read("i") if flags & _HAS_SRID else (0,)
     name, depth = _SHAPES[flags & _TYPE_BITS]
     axes = "Z" * bool(flags & _HAS_Z) + "M" * bool(flags & _HAS_M)
-    position = f"{2 + len(axes)}d"
+    position = f"{2 + len(axes)}d"  # the ``struct`` format of one position
 
     def coordinates(level: int) -> str:
+        """Read one position, or a list nested ``level`` deep, which begins with its length."""
         if level:
             return _listed([coordinates(level - 1) for _ in range(*read("I"))])
         return _position(read(position))
@@ -75,7 +77,7 @@ def _geometry(data: BytesIO) -> Geometry:
         body = _listed([one.text if is_mixed else one.body for one in members])
     elif depth:
         body = coordinates(depth)
-    elif math.isnan((numbers := read(position))[0]):
+    elif math.isnan((numbers := read(position))[0]):  # an empty point has NaN coordinates
         body = "EMPTY"
     else:
         body = f"({_position(numbers)})"

@@ -31,9 +31,10 @@ class LakeReader:
 
     def __init__(self, spool: Spool, nested: bool) -> None:
         self._spool = spool
-        self._nested = nested
+        self._nested = nested  # whether the database stores maps; if not, structs become columns
 
     def delta(self, name: str, location: str) -> Table:
+        """Copy the Delta Lake table at ``location``, and call it ``name``."""
         deltalake = library("deltalake", f"the Delta Lake table {location}", "deltalake")
         options = None
         endpoint = os.environ.get("AWS_ENDPOINT_URL_S3") or os.environ.get("AWS_ENDPOINT_URL")
@@ -47,38 +48,39 @@ class LakeReader:
             engine = deltalake.QueryBuilder({"datafusion.execution.target_partitions": "1"})
             rows = engine.register("t", table).execute("SELECT * FROM t")
             batches = arrow.RecordBatchReader.from_stream(rows)
-            return self._copied(name, location, batches.schema, batches)
+            return self._copy_batches(name, location, batches.schema, batches)
 
     def iceberg(self, name: str, location: str, metadata_file: str) -> Table:
+        """Copy the state of an Iceberg table that one metadata file describes."""
         with reading(f"the Iceberg table {location}"):
             io = _iceberg("io").load_file_io(_ICEBERG_IO)
             file = io.new_input(metadata_file)
             metadata = _iceberg("serializers").FromInputFile.table_metadata(file)
             catalog = _iceberg("catalog.noop").NoopCatalog(name)
             table = _iceberg("table").StaticTable((name,), metadata, metadata_file, io, catalog)
-            return self._of_iceberg(name, location, table)
+            return self._copy_iceberg(name, location, table)
 
     def iceberg_in_catalog(self, address: SourceAddress) -> Table:
         """Read ``iceberg://CATALOG/NAMESPACE.TABLE``. pyiceberg's configuration has the catalog."""
         identifier = address.path.strip("/")
         with reading(f"the Iceberg table {address}"):
             table = _iceberg("catalog").load_catalog(address.host).load_table(identifier)
-            return self._of_iceberg(identifier.rpartition(".")[2], str(address), table)
+            return self._copy_iceberg(identifier.rpartition(".")[2], str(address), table)
 
-    def _of_iceberg(self, name: str, origin: str, table: Any) -> Table:
+    def _copy_iceberg(self, name: str, origin: str, table: Any) -> Table:
         scan = table.scan()
         schema = table.schema()
         reader = _iceberg("io.pyarrow").ArrowScan(table.metadata, table.io, schema, scan.row_filter)
         # Scan one file at a time. Given all files, pyiceberg reads them into memory as fast as it
         # can.
         batches = (one for task in scan.plan_files() for one in reader.to_record_batches([task]))
-        copied = self._copied(name, origin, schema.as_arrow(), batches)
+        copied = self._copy_batches(name, origin, schema.as_arrow(), batches)
         key = schema.identifier_field_names()
         if key <= set(copied.header):
             copied.primary_key = tuple(column for column in copied.header if column in key)
         return copied
 
-    def _copied(self, name: str, origin: str, schema: Any, batches: Iterable[Any]) -> Table:
+    def _copy_batches(self, name: str, origin: str, schema: Any, batches: Iterable[Any]) -> Table:
         # Cast Arrow's view types to plain ones, because a slice of a view retains the bytes of all
         # rows.
         plain = {arrow.string_view(): arrow.string(), arrow.binary_view(): arrow.binary()}
@@ -104,7 +106,7 @@ def _iceberg(module: str) -> ModuleType:
 def current_metadata(folder: Path) -> tuple[Path, list[str]]:
     """Find an Iceberg table's newest metadata file.
 
-    Also returns a note if it may be uncommitted.
+    Also returns a note for the user if that file may belong to a failed commit.
     """
     matches = (ICEBERG_METADATA.fullmatch(path.name) for path in (folder / "metadata").iterdir())
     versions = {match[0]: int(match[1]) for match in matches if match}

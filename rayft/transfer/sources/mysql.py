@@ -142,28 +142,30 @@ class MysqlConnection:
         return found
 
     def _catalog(self) -> list[Relation]:
-        found = {}
+        """Read the tables and views of the database, and then add their columns and keys."""
+        by_name = {}
         for schema, name, kind, has_transactions in self._rows(_RELATIONS):
             why = "views" if "VIEW" in kind else ""
-            found[name] = Relation(name, _quoted(name), schema, name, 0, why, is_table=not why)
+            by_name[name] = Relation(name, _quoted(name), schema, name, 0, why, is_table=not why)
             if has_transactions == "NO":
-                found[name].notes += [
+                by_name[name].notes += [
                     "its storage engine has no snapshots, so its rows may be newer"
                 ]
         for name, rows in groupby(self._rows(_COLUMNS), lambda row: row[0]):
-            if name in found:
-                found[name].column_names = [column for _, column in rows]
-        for (name, _, other), rows in groupby(self._rows(_KEYS), lambda row: row[:3]):
+            if name in by_name:
+                by_name[name].column_names = [column for _, column in rows]
+        # A key has one row for each column. Without a referenced table, it is the primary key.
+        for (name, _, referenced_table), rows in groupby(self._rows(_KEYS), lambda row: row[:3]):
             columns, key = zip(*(row[3:] for row in rows), strict=True)
-            if name in found and other:
-                found[name].foreign_keys.append(ForeignKey(columns, other, key))
-            elif name in found:
-                found[name].primary_key = columns
+            if name in by_name and referenced_table:
+                by_name[name].foreign_keys.append(ForeignKey(columns, referenced_table, key))
+            elif name in by_name:
+                by_name[name].primary_key = columns
         for (name, _), rows in groupby(self._rows(_UNIQUE_KEYS), lambda row: row[:2]):
             columns = tuple(row[2] for row in rows)
-            if name in found and all(columns):  # an expression in a key has no name
-                found[name].unique_keys.append(columns)
-        return list(found.values())
+            if name in by_name and all(columns):  # an expression in a key has no name
+                by_name[name].unique_keys.append(columns)
+        return list(by_name.values())
 
     def begin_snapshot(self, relations: Sequence[Relation]) -> None:
         # A timeout that is meant for an application would end every long copy.
@@ -179,6 +181,7 @@ class MysqlConnection:
                 self._lock([one])
         if others := [one for one in relations if not one.is_table]:
             self._lock(others)
+        # A migration may have run between ``relations`` and the locks.
         now = {one.name: _definition(one) for one in self._catalog()}
         for one in relations:
             if one.qualified_name and now.get(one.name) != self._definitions[one.name]:
@@ -212,13 +215,14 @@ class MysqlConnection:
 
     def columns(self, relation: Relation) -> list[SelectedColumn]:
         selected = "*"
-        declared = {}
+        declared = {}  # by column, its SQL type, and "YES" or "NO" for whether it may be null
         # List the columns, because SELECT * omits invisible ones, which may be keys.
         if relation.qualified_name:
             declared = {row[0]: row[1:3] for row in self._rows(f"SHOW COLUMNS FROM {relation.sql}")}
             selected = ", ".join(map(_quoted, declared))
             # MariaDB adds a hidden row-end column to the key of a system-versioned table. Drop it.
             relation.primary_key = tuple(name for name in relation.primary_key if name in declared)
+        # A query without rows gives the protocol's type of each column.
         self._rows(f"SELECT {selected} FROM {relation.sql} AS q LIMIT 0")  # noqa: S608
         columns = []
         for name, code, _, length, _, scale, _ in self._cursor.description:
@@ -243,6 +247,7 @@ class MysqlConnection:
 
 
 def _definition(relation: Relation) -> object:
+    """A value that differs if a migration has changed a relation's kind, columns or keys."""
     keys = relation.primary_key, [*relation.unique_keys], [*relation.foreign_keys]
     return relation.is_table, [*relation.column_names], keys
 

@@ -44,12 +44,14 @@ from rayft.transfer.tables.table import ForeignKey
 from rayft.transfer.typed_text import JSON, quoted
 
 _BATCH_BYTES: Final = 2**19
+# The connection parameters of libpq that apply unless the address gives others.
 _DEFAULTS: Final = {
     "connect_timeout": str(CONNECT_TIMEOUT_SECONDS),
     "keepalives_idle": "30",
     "keepalives_interval": "10",
     "fallback_application_name": "rayft import",
 }
+# The session's settings. The first five fix the text in which the server sends values.
 _SETTINGS: Final = {
     "TimeZone": "UTC",
     "DateStyle": "ISO",
@@ -98,6 +100,7 @@ _VECTORS: Final = ("vector", "halfvec")  # the types of pgvector
 _NO_MODIFIER, _SCALE_OFFSET, _SCALE_BITS, _SCALE_MAX = -1, 4, 0x7FF, 1000
 _SHAPE_BITS, _POINT_WITHOUT_M = 0b1111_1101, 0b100
 _BEGIN: Final = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
+# One row for each table and view. ``_relation`` names the columns.
 _RELATIONS: Final = f"""
 SELECT c.oid::int8, n.nspname::text, c.relname::text, c.relkind::text, pg_table_is_visible(c.oid),
   CASE
@@ -190,18 +193,19 @@ class PostgresConnection:
         self._connection.close()
 
     def stream(self, query: str) -> Iterator[Any]:
-        with self._unless_locked():
+        with self._lock_failure_as_change():
             self._cursor.execute(query)
             for batch in self._cursor.fetch_record_batch():
                 yield arrow.Table.from_batches([batch])
 
     def _run(self, *statements: str) -> None:
-        with self._unless_locked():
+        with self._lock_failure_as_change():
             for statement in statements:
                 self._cursor.executescript(statement)
 
     @contextmanager
-    def _unless_locked(self) -> Iterator[None]:
+    def _lock_failure_as_change(self) -> Iterator[None]:
+        """Raise ``SourceChanged`` if a statement of the block would have to wait for a lock."""
         try:
             yield
         except self._error as error:
@@ -214,6 +218,7 @@ class PostgresConnection:
         return [row for columns in pieces for row in zip(*columns, strict=True)]
 
     def relations(self) -> list[Relation]:
+        """Read the catalog in a transaction of its own. Call this before the referenced methods."""
         self._run(_BEGIN)
         ((version,),) = self._rows("SELECT current_setting('server_version_num')::int8")
         settings = session_settings(version) | {"lock_timeout": "1ms"}
@@ -221,20 +226,23 @@ class PostgresConnection:
         self._run(*self._begin[1:])
         tables, keys, inheritance = self._catalog = self._read_catalog()
         self._run("COMMIT")
-        found = {row[0]: _relation(*row) for row in tables}
-        for own, other, kind, is_validated, columns, key in keys:
-            if own in found and kind == "p":
-                found[own].primary_key = tuple(columns)
-            elif own in found and kind == "u":
-                found[own].unique_keys.append(tuple(columns))
-            elif own in found and other in found:
-                foreign = ForeignKey(tuple(columns), found[other].name, tuple(key), is_validated)
-                found[own].foreign_keys.append(foreign)
+        by_oid = {row[0]: _relation(*row) for row in tables}
+        # ``kind`` is "p" for a primary key, "u" for a unique key, and "f" for a foreign key.
+        for oid, referenced, kind, is_validated, columns, key in keys:
+            if oid in by_oid and kind == "p":
+                by_oid[oid].primary_key = tuple(columns)
+            elif oid in by_oid and kind == "u":
+                by_oid[oid].unique_keys.append(tuple(columns))
+            elif oid in by_oid and referenced in by_oid:
+                foreign = ForeignKey(
+                    tuple(columns), by_oid[referenced].name, tuple(key), is_validated
+                )
+                by_oid[oid].foreign_keys.append(foreign)
         for child, parent in inheritance:
-            if child in found and parent in found:
-                found[child].parent = found[child].parent or found[parent]
-                found[parent].children.append(found[child])
-        return list(found.values())
+            if child in by_oid and parent in by_oid:
+                by_oid[child].parent = by_oid[child].parent or by_oid[parent]
+                by_oid[parent].children.append(by_oid[child])
+        return list(by_oid.values())
 
     def _read_catalog(self) -> list[list[tuple[Any, ...]]]:
         return list(map(self._rows, (_RELATIONS, _KEYS, _INHERITANCE)))
@@ -252,6 +260,7 @@ class PostgresConnection:
             if error.sqlstate not in GONE:
                 raise
             raise SourceChanged("a table was renamed or dropped") from None
+        # A migration may have run between ``relations`` and the locks.
         if _rows_about(self._read_catalog(), oids) != _rows_about(self._catalog, oids):
             raise SourceChanged(TABLE_CHANGED)
         self.check_snapshot()
@@ -302,6 +311,10 @@ class PostgresConnection:
         return is_refused("off") and not is_refused("on")
 
     def _columns_of_query(self, relation: Relation) -> list[SelectedColumn]:
+        """Find the columns of a user's query, which the catalog lacks, without reading its rows.
+
+        An outer join with its empty result gives one row of nulls, which has the names and types.
+        """
         empty = f"SELECT * FROM {relation.sql} AS r LIMIT 0"  # noqa: S608
         nulls = f"FROM (SELECT) AS one LEFT JOIN ({empty}) AS q ON true"
         ((row,),) = self._rows(f"SELECT row_to_json(n.*)::text FROM (SELECT q.* {nulls}) AS n")  # noqa: S608
@@ -316,13 +329,15 @@ class PostgresConnection:
         return {row[0]: row[1:] for row in self._rows(_ALL_TYPES)}
 
     def _column(self, name: str, oid: int, modifier: int = _NO_MODIFIER) -> SelectedColumn:
+        """Choose the SQL that selects a column of the type ``oid``, and its type in the import."""
         sql = f"q.{quoted(name)}"
+        # Unwrap domains and arrays down to the base type. ``depth`` counts the arrays.
         depth = 0
-        type_name, base, element, of_domain = self._types[oid]
+        type_name, base, element, domain_modifier = self._types[oid]
         while base or element:
             depth += not base
-            modifier = max(modifier, of_domain)
-            type_name, base, element, of_domain = self._types[base or element]
+            modifier = max(modifier, domain_modifier)
+            type_name, base, element, domain_modifier = self._types[base or element]
         if type_name in _VECTORS and not depth:
             return SelectedColumn(name, f"{sql}::real[]", SourceType(EMBEDDING))
         casts, kind = _TYPES.get(type_name if depth <= 1 else "", ("text", OTHER))

@@ -64,7 +64,8 @@ class Spool(SpoolFile):
 class SpooledTable(Table):
     """A table with declared types, whose rows are stored in a ``Spool``.
 
-    The constructor copies all ``pieces``, which are Arrow tables, into the spool.
+    The constructor copies all ``pieces``, which are Arrow tables, into the spool. A row's
+    *line* is its number, counted from 1. ``nested`` says whether the database stores maps.
     """
 
     is_declared = True
@@ -92,15 +93,15 @@ class SpooledTable(Table):
             for column, kind in types.items()
         ]
         self._spool = spool
-        self._places: list[range] = []
-        self._is_converted = False
+        self._block_ranges: list[range] = []  # the bytes of each block in the spool
+        self._is_converted = False  # whether ``blocks`` was read to its end once
         self._held: list[TableBlock] = []  # the rows of ``with_rows``, in place of the spool's
         self._is_kept: BoolArray | None = None  # by line, in a result of ``with_lines``
         # For each line with large cells, the bytes of those cells by column.
         self.large_cells: dict[int, dict[str, int]] = {}
         for block in _in_blocks(pieces):
             self._note_large_cells(block, self.row_count)
-            self._places.append(spool.append(self._packed(block)))
+            self._block_ranges.append(spool.append(self._packed(block)))
             self.row_count += len(block)
 
     def with_rows(self, rows: Any) -> Self:
@@ -109,7 +110,9 @@ class SpooledTable(Table):
         They are converted at once, as ``read_as`` says, and stay in memory.
         """
         table = copy(self)
-        table._places, table.row_count, table.large_cells = [], len(rows), {}
+        table._block_ranges = []
+        table.row_count = len(rows)
+        table.large_cells = {}
         table._note_large_cells(rows, 0)
         table._held = [self._converted(self._packed(rows), 0)] if len(rows) else []
         return table
@@ -143,6 +146,7 @@ class SpooledTable(Table):
         return example if self._spool.shows_values or not example else "a decimal"
 
     def _packed(self, table: Any) -> Any:
+        """Parse the columns of text that an Arrow type holds exactly (``CellReader.packed``)."""
         pairs = zip(self._readers, table.columns, strict=True)
         arrays = [reader.packed(column.combine_chunks()) for reader, column in pairs]
         return arrow.Table.from_arrays(arrays, self.header)
@@ -155,12 +159,16 @@ class SpooledTable(Table):
                 yield block
 
     def _all_blocks(self) -> Iterator[TableBlock]:
+        """Convert and yield the blocks, except those of which ``with_lines`` has kept no row."""
         yield from self._held
-        done = 0
-        for table in map(self._spool.read, self._places):
-            if self._is_kept is None or self._is_kept[done + 1 : done + 1 + len(table)].any():
-                yield self._converted(table, done)
-            done += len(table)
+        rows_before = 0
+        for table in map(self._spool.read, self._block_ranges):
+            if (
+                self._is_kept is None
+                or self._is_kept[rows_before + 1 : rows_before + 1 + len(table)].any()
+            ):
+                yield self._converted(table, rows_before)
+            rows_before += len(table)
         self._is_converted = True
 
     def _converted(self, table: Any, rows_before: int) -> TableBlock:
@@ -196,6 +204,7 @@ def _in_blocks(pieces: Iterable[Any]) -> Iterator[Any]:
 def _add_note(
     notes: list[str], spool: Spool, known: set[str], column: str, change: str, example: str
 ) -> None:
+    """Tell the user once about each kind of change to a column. ``known`` has those told."""
     if change not in known:
         known.add(change)
         shown = f" (such as {example[:_EXAMPLE_CHARS]!r})" if example and spool.shows_values else ""

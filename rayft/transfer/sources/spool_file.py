@@ -3,8 +3,9 @@
 An import passes over its input several times. ``kept`` stores the parsed blocks or batches during
 the first pass, and replays them afterwards, so that each source is parsed only once.
 
-A block or a batch is stored as the buffers of its columns, followed by JSON. Typed columns have
-the encoding of write sets. Compression would add a tenth to the time of an import.
+A *block* is some rows of a table, and a *batch* is some nodes or relationships, both by columns.
+Either is stored as the buffers of its columns, followed by JSON that says where they lie. Typed
+columns have the encoding of write sets. Compression would add a tenth to the time of an import.
 """
 
 import json
@@ -83,7 +84,7 @@ class SpoolFile:
             yield from (self._load(*place) for place in self._kept[key])
             return
         places = []
-        is_whole = True
+        is_whole = True  # whether all items so far could be stored
         for item in items:
             try:
                 places += [self._store(item)] if is_whole else []
@@ -94,6 +95,7 @@ class SpoolFile:
             self._kept[key] = places
 
     def _store(self, item: Any) -> tuple[range, int]:
+        """Append an item. Returns its byte range, and the length of the JSON at its end."""
         data = bytearray()
         text = json.dumps(item, default=lambda value: {_TAG: _packed(data, value)}).encode()
         data += text
@@ -105,7 +107,11 @@ class SpoolFile:
 
 
 def _packed(data: bytearray, value: Any) -> list[Any]:
-    """Describe a value by its kind and its parts, and append its buffers to ``data``."""
+    """Describe a value by its kind and its parts, and append its buffers to ``data``.
+
+    ``json.dumps`` calls this for each value that JSON lacks, and again for such values among the
+    returned parts. ``_unpacked`` has the inverse of each case.
+    """
     start = len(data)
     match value:
         case np.ndarray() if value.dtype == np.int64:  # a vector has only the bytes that it needs
@@ -130,10 +136,12 @@ def _packed(data: bytearray, value: Any) -> list[Any]:
             return ["decimal", str(value)]
         case Matching():
             return ["matching", value.name]
+    # Any other value is one of the dataclasses in ``_RECORDS``.
     members = {one.name: getattr(value, one.name) for one in fields(value)}
     if maps := members.get("maps"):  # JSON would take a point or a duration for a list
         values = Vector.objects([one for row in maps for one in row.values()])
         members["maps"] = {_TAG: ["maps", list(map(list, maps)), values]}
+    # JSON turns tuples into lists, so name the fields that must be turned back.
     tuples = [name for name, member in members.items() if type(member) is tuple]
     return ["record", _RECORDS.index(type(value)), members, tuples]
 

@@ -1,7 +1,11 @@
 """Chooses the tables of a SQL database, and copies them and any queries from one snapshot.
 
 ``postgresql.py`` and ``mysql.py`` implement ``SqlConnection``. Each table carries its entry in the
-catalog, from which ``mapping/declarations.py`` derives its mapping.
+catalog, from which ``mapping/declarations.py`` derives its mapping. ``sql_tables`` is the entry
+point.
+
+A *relation* is a table, a view or a query (``catalog.py``). An *omission* is data that the import
+would not store. It has a name, by which the user must accept it with ``--leave-out``.
 """
 
 import re
@@ -129,14 +133,17 @@ def _unless_rounded(cell: str | int | None, value: Any) -> Any:
 class SqlConnection(Protocol):
     """A connection that only reads. Its methods raise the errors of its driver."""
 
-    def relations(self) -> list[Relation]: ...
+    def relations(self) -> list[Relation]:
+        """Read all tables and views from the catalog."""
 
-    def begin_snapshot(self, relations: Sequence[Relation]) -> None: ...
+    def begin_snapshot(self, relations: Sequence[Relation]) -> None:
+        """Lock relations, and begin the transaction that reads them. Raises ``SourceChanged``."""
 
     def check_snapshot(self) -> None:
         """Raise ``SourceChanged`` if a table that was read has hidden rows from the snapshot."""
 
-    def columns(self, relation: Relation) -> list[SelectedColumn]: ...
+    def columns(self, relation: Relation) -> list[SelectedColumn]:
+        """Describe the columns of a relation that this user may read."""
 
     def copy(self, relation: Relation, columns: str) -> Iterator[Any]:
         """Yield the rows of a relation and its members as small Arrow tables.
@@ -159,11 +166,11 @@ def sql_tables(
 
     ``recognize`` takes all relations and the chosen ones, and sets their names in the graph.
     """
-    shown = str(address).partition("?")[0]
-    with reading(shown, address):
+    url = str(address).partition("?")[0]  # for messages
+    with reading(url, address):
         relations = connection.relations()
     link_tables(relations)
-    chosen, others = _chosen(relations, request, shown)
+    chosen, left_out = _chosen(relations, request, url)
     skipped = {one for one in chosen if one.name.lower() in map(str.lower, request.skipped)}
     recognize(relations, [one for one in chosen if one.schema and one not in skipped])
     # As in SQL, a table has the rows of those that inherit from it, unless the graph gets or has
@@ -171,12 +178,12 @@ def sql_tables(
     separate = {*chosen, *(one for one in relations if one.label or one.relationship_type)}
     for relation in chosen:
         relation.include(relation.descendants(separate - skipped))
-    with reading(shown, address):
+    with reading(url, address):
         connection.begin_snapshot(chosen)
     described = []
     # Describe all relations before copying any, so that an invalid query fails early.
     for relation in chosen:
-        with reading(origin := f"{shown}[{relation.name}]", address):
+        with reading(origin := f"{url}[{relation.name}]", address):
             described.append((relation, origin, connection.columns(relation)))
     catalog = {one.name: one for one in relations}
     tables: list[Table] = []
@@ -188,15 +195,16 @@ def sql_tables(
         with reading(origin, address):
             pieces = () if relation in skipped else connection.copy(relation, cells)
             table = SqlTable(relation, catalog, selected, origin, pieces, spool, nested)
-        table.sources, table.query = [str(address)], request.queries.get(relation.name, "")
+        table.sources = [str(address)]
+        table.query = request.queries.get(relation.name, "")
         table.unread = [*(c.name for c in columns if c not in selected), *relation.unreadable]
         for name, reason in relation.unreadable.items():
             if request.needs(relation, name):
                 table.omissions[f"{table.name}.{name}"] = f"{name!r} cannot be read: {reason}"
         tables.append(table)
-    with reading(shown, address):
+    with reading(url, address):
         connection.check_snapshot()
-    return others._replace(tables=tables)
+    return left_out._replace(tables=tables)
 
 
 def means_table(wanted: str, name: str, qualified_name: str) -> bool:
@@ -206,28 +214,32 @@ def means_table(wanted: str, name: str, qualified_name: str) -> bool:
 
 
 def _chosen(
-    relations: list[Relation], request: TableRequest, shown: str
+    relations: list[Relation], request: TableRequest, url: str
 ) -> tuple[list[Relation], SourceTables]:
     """Return the relations to read, and a description of those that are left out by default."""
+    # The relations that are left out, by the name of their omission and by the reason.
     left_out: dict[tuple[str, str], list[str]] = {}
     chosen = []
     for one in relations:
         if request.names or request.queries:
+            # ``SCHEMA.*`` stands only for ordinary tables. A view must be named.
             is_table = one.why_left_out in ("", OTHER_SCHEMAS)
             wanted = (name for name in request.names if is_table or not name.endswith(".*"))
             if any(means_table(name, one.name, one.qualified_name) for name in wanted):
                 chosen.append(one)
         elif one.why_left_out:
-            # An omission is named like its table or schema. The others need no name.
+            # An omission is named like its table or schema. Other relations, such as views and
+            # partitions, get no name, and become a note.
             name = {FORBIDDEN: one.name, OTHER_SCHEMAS: f"{one.schema}.*"}.get(one.why_left_out, "")
             has_own_rows = one.is_table and not one.is_partition
-            left_out.setdefault((name * has_own_rows, one.why_left_out), []).append(one.name)
+            omission = name if has_own_rows else ""
+            left_out.setdefault((omission, one.why_left_out), []).append(one.name)
         else:
             chosen.append(one)
     texts = [
         (
             name,
-            f"{shown}: {why} are left out unless {option('table')} names them: {listed(names)}",
+            f"{url}: {why} are left out unless {option('table')} names them: {listed(names)}",
         )
         for (name, why), names in left_out.items()
     ]
@@ -235,8 +247,8 @@ def _chosen(
         chosen.append(Relation(name, f"(\n{query.strip().rstrip(';')}\n)"))
     if not chosen and request.names:
         there = listed([one.name for one in relations]) or "none"
-        raise FileProblem(f"{shown} has no table {request.names[0]!r}; it has {there}")
+        raise FileProblem(f"{url} has no table {request.names[0]!r}; it has {there}")
     if not chosen:
-        raise FileProblem("\n".join([f"{shown} has no tables to import", *(t for _, t in texts)]))
+        raise FileProblem("\n".join([f"{url} has no tables to import", *(t for _, t in texts)]))
     notes = [text for name, text in texts if not name]
     return chosen, SourceTables((), notes, {name: text for name, text in texts if name})
