@@ -1,10 +1,12 @@
 """The records of sources in the graph's root: their statements, and all that must carry them."""
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
+from bolt_cluster import BoltCluster
 
 import rayft
 from rayft.actors.base import formats
@@ -24,6 +26,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import Define, TriggerDefinition
 from rayft.graph.storage.write_set import WriteSet
 from tests.support.block_store import BlockStore
+from tests.unit.transfer.refresh.killing import is_killed
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -170,3 +173,27 @@ def test_a_cluster_with_older_servers_loads_without_records(
     monkeypatch.undo()
     assert db.refresh_nodes([{"id": 1}], "Person", key="id").removed == 1
     assert [row[2] for row in listed(db)] == ["(:Person {id})"]
+
+
+@pytest.mark.parametrize("rows_per_batch", [1, 3_000])
+def test_an_import_is_resumed_at_another_leader(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rows_per_batch: int
+) -> None:
+    monkeypatch.setattr("rayft.transfer.entity_batches._ROWS", rows_per_batch)
+    rows = 3 * rows_per_batch
+    path = tmp_path / "nodes.jsonl"
+    nodes = (
+        {"type": "node", "id": i, "labels": ["A"], "properties": {"i": i}} for i in range(rows)
+    )
+    path.write_text("\n".join(map(json.dumps, nodes)))
+    with BoltCluster(3) as cluster:
+        leader = cluster.leader()
+        with rayft.connect(cluster.address(leader % 3 + 1)) as db:
+            assert is_killed(lambda: db.import_files(path), writes=2)
+            cluster.kill(leader)
+            progress = db.query("SHOW SOURCES YIELD progress").single()[0]
+            assert progress == f"{2 * rows_per_batch:,} rows"
+            assert "had been imported before" in str(db.import_files(path))
+            counts = db.query("MATCH (n) RETURN count(n), count(DISTINCT n.i)").single()
+            assert counts.values() == [rows, rows]
+            assert listed(db) == []
