@@ -41,6 +41,7 @@ _PIECE_CHARS: Final = 1 << 16
 
 # Transaction markers of cypher-shell scripts. The import chooses its own transactions.
 _IGNORED: Final = (":begin", ":commit")
+# The error codes with which a change of the schema fails if it is repeated.
 _DONE_BEFORE: Final = re.compile("AlreadyExists|DropFailed|NotFound")
 
 
@@ -83,7 +84,7 @@ def _statements(file: TextFile) -> Iterator[ScriptStatement]:
 
 
 class ScriptRunner:
-    """Runs one Cypher script, and records its progress in the graph.
+    """Runs one Cypher script, and records its progress in the database.
 
     The record is found by the script's absolute path. An upload is in a new folder each time, so
     its record is found by the file's name.
@@ -97,7 +98,7 @@ class ScriptRunner:
         self.path = path
         place = path.name if is_upload else str(path.resolve())
         self.name = hashlib.sha256(place.encode()).hexdigest()[:24]
-        self._digest = hashlib.sha256()
+        self._digest = hashlib.sha256()  # of the text of the first ``_done`` statements
         self._done = 0
         # ``run`` replaces this by the progress that the database has.
         self._progress = Progress(self.name, LoadRecord("script", uuid4().hex, str(path)))
@@ -112,20 +113,21 @@ class ScriptRunner:
         self._progress = Progress.begin(self._cluster, self.name, self._progress.record)
         done = self._progress.record.done
         digest = self._progress.record.digest
-        waiting: list[ScriptStatement] = []
+        waiting: list[ScriptStatement] = []  # the statements for the next transaction
         chars = 0
         for statement in _statements(self._file):
             progress()
             if statement.is_command:
                 continue
-            if self._done < done:
+            if self._done < done:  # an earlier run has committed this statement
                 self._count(statement)
                 if self._done == done and self._digest.hexdigest() != digest:
-                    raise self._changed()
+                    raise self._changed_script_error()
                 continue
             if (use := transaction_use(statement.text)) is not TransactionUse.SHARED:
                 self._run_in_transaction(waiting)
-                self._alone(statement, use, again=self._done == done > 0)
+                is_first_after_resuming = done > 0 and self._done == done
+                self._run_alone(statement, use, may_have_run=is_first_after_resuming)
                 waiting, chars = [], 0
                 continue
             waiting.append(statement)
@@ -134,7 +136,7 @@ class ScriptRunner:
                 self._run_in_transaction(waiting)
                 waiting, chars = [], 0
         if self._done < done:
-            raise self._changed()
+            raise self._changed_script_error()
         self._run_in_transaction(waiting)
         return self._done
 
@@ -142,7 +144,7 @@ class ScriptRunner:
         """Delete the progress record, so that the script would run from its beginning."""
         forget(self._cluster, [self._progress])
 
-    def _changed(self) -> FileProblem:
+    def _changed_script_error(self) -> FileProblem:
         return FileProblem(
             f"{self.path}: an earlier run has executed {self._done} statements that are not at "
             f"the start of the script any more. {import_with('forget')} lets it start over"
@@ -157,7 +159,10 @@ class ScriptRunner:
         clauses = self._progress.advancing(self._done, self._digest.hexdigest())
         run(f"{clauses.text} FINISH", clauses.parameters)
 
-    def _alone(self, statement: ScriptStatement, use: TransactionUse, again: bool) -> None:
+    def _run_alone(
+        self, statement: ScriptStatement, use: TransactionUse, *, may_have_run: bool
+    ) -> None:
+        """Run a statement that cannot share a transaction, and record it in a second write."""
         try:
             if use is TransactionUse.SEVERAL:
                 self._cluster.run_once(statement.text)
@@ -165,7 +170,8 @@ class ScriptRunner:
                 self._cluster.run(statement.text, {}, f"{self._progress.record.token}/{self._done}")
         except QueryError as error:
             # An interrupted run may have executed the statement without recording it.
-            if not (again and use is TransactionUse.OWN and _DONE_BEFORE.search(error.code)):
+            is_done = use is TransactionUse.OWN and _DONE_BEFORE.search(error.code)
+            if not (may_have_run and is_done):
                 raise self._failure(statement, error) from None
         self._count(statement)
         self._advance(self._cluster.run)
@@ -177,9 +183,11 @@ class ScriptRunner:
         name = f"{self._progress.record.token}/{self._done}+{len(statements)}"
         for statement in statements:
             self._count(statement)
-        self._cluster.transact(name, partial(self._work, statements))
+        self._cluster.transact(name, partial(self._run_and_record, statements))
 
-    def _work(self, statements: Sequence[ScriptStatement], run: Callable[..., object]) -> None:
+    def _run_and_record(
+        self, statements: Sequence[ScriptStatement], run: Callable[..., object]
+    ) -> None:
         for statement in statements:
             try:
                 run(statement.text, {})
