@@ -85,7 +85,7 @@ class Keys:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class BatchTable:
-    """The table of a batch, as far as ``repetition.py`` needs to know it."""
+    """The table of a batch, as far as ``later_loads/repetition.py`` needs to know it."""
 
     name: str = ""
     guessed_key: tuple[str, ...] = ()  # the columns of its key, if that is a guess

@@ -14,6 +14,7 @@ from rayft.transfer.files import Files, Location, find_files
 from rayft.transfer.import_options import ImportOptions
 from rayft.transfer.importer import ImportReport, check
 from rayft.transfer.keyed_rows import KeyedRows
+from rayft.transfer.later_loads.recalling import open_with_records, records_of_files
 from rayft.transfer.loads import import_with, name_source
 from rayft.transfer.mapping.description import describe
 from rayft.transfer.mapping.mapping_file import MappingFile, earlier_mapping
@@ -25,7 +26,6 @@ from rayft.transfer.mapping.rounding import refuse_rounding
 from rayft.transfer.mapping.row_answers import RowAnswers, appends_again
 from rayft.transfer.plan import ImportPlan, carried_out, propose_for, saved_proposal
 from rayft.transfer.questions import Choice, OpenQuestions, Question
-from rayft.transfer.recalling import open_with_records, records_of_files
 from rayft.transfer.refresh.run import refresh_plan
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.script_runner import check_script

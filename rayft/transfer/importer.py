@@ -53,12 +53,12 @@ from rayft.transfer.entity_batches import (
 from rayft.transfer.existing import SEVERAL, Existing, ExistingMatches
 from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.keyed_rows import KeyedRows
+from rayft.transfer.later_loads.repetition import Overlaps
 from rayft.transfer.loads import ImportStopped
 from rayft.transfer.progress import Progress, forget, unfinished_loads
 from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.refresh.shared_entities import SharedEntities, updates
 from rayft.transfer.refresh.stored import ids_where
-from rayft.transfer.repetition import Overlaps
 from rayft.transfer.tables.table import BLOCK_ROWS
 
 # A batch above this encoded size is split in half, because other clients wait while it is written.

@@ -25,6 +25,7 @@ from rayft.transfer.existing import has_first_nodes
 from rayft.transfer.files import Files, name_of
 from rayft.transfer.importer import Importer, ImportReport, TooManyBadRows, check
 from rayft.transfer.keyed_rows import KeyedRows
+from rayft.transfer.later_loads.table_identity import longer_name_questions, same_label_questions
 from rayft.transfer.loads import ImportStopped, begin_load, import_with, name_source
 from rayft.transfer.mapping.mapped_table import MappedTable, has_null_ends
 from rayft.transfer.mapping.mapping_file import (
@@ -47,7 +48,6 @@ from rayft.transfer.renamed_columns import refuse_renamed
 from rayft.transfer.script_runner import ScriptRunner, check_script
 from rayft.transfer.server_zones import ServerZones
 from rayft.transfer.source_records import forgotten_source_questions, remember
-from rayft.transfer.table_identity import longer_name_questions, same_label_questions
 from rayft.transfer.table_import import check_kept_keys, constrain_keys, sources_of
 from rayft.transfer.tables.arrow_tables import ParquetTable
 from rayft.transfer.tables.csv_tables import CsvTable

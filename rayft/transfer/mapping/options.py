@@ -20,7 +20,6 @@ from rayft.transfer.typed_text import TextConventions
 
 NODES: Final = "nodes"
 RELATIONSHIPS: Final = "relationships"
-NO_TABLE: Final = "none"  # as the value of ``--same-as``, it says that a table is a new one
 _HEADER: Final = re.compile(r"header:([1-9]\d?)(?:-([1-9]\d?))?")  # its first and its last line
 _DELIMITER: Final = "delimiter:"  # as a convention, it precedes the delimiter of one table
 _OF_FILES: Final = ("encoding", "delimiter", "header")  # the conventions for opening a file
@@ -164,7 +163,7 @@ class MappingOptions:
         return _value_for(table, self.kind)
 
     def earlier_name_of(self, table: Table) -> str:
-        """The earlier table that ``--same-as`` names for a table, ``NO_TABLE``, or else ""."""
+        """The earlier table that ``--same-as`` names for a table, "none", or else ""."""
         return _value_for(table, self.same_as)
 
     def key_of(self, table: Table) -> tuple[str, ...] | None:

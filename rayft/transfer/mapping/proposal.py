@@ -41,7 +41,6 @@ from rayft.transfer.mapping.graph_types import GraphTypes
 from rayft.transfer.mapping.model import Reference, TableMapping
 from rayft.transfer.mapping.names import NameMatch
 from rayft.transfer.mapping.options import (
-    NO_TABLE,
     NODES,
     RELATIONSHIPS,
     MappingOptions,
@@ -52,7 +51,7 @@ from rayft.transfer.mapping.options import (
 )
 from rayft.transfer.mapping.padded_ids import padded_numbers
 from rayft.transfer.mapping.profiles import TableProfile
-from rayft.transfer.mapping.recorded_table import Key, RecordedTable
+from rayft.transfer.mapping.recorded_table import NO_TABLE, Key, RecordedTable
 from rayft.transfer.mapping.reshaping import flag_value
 from rayft.transfer.mapping.second_ids import with_second_ids
 from rayft.transfer.mapping.targets import ANY_LABEL, GraphKeys, Target

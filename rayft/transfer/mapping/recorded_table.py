@@ -16,10 +16,10 @@ import msgspec
 
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.model import Reference
-from rayft.transfer.mapping.options import NO_TABLE
 
 Key = tuple[str, tuple[str, ...]]  # a label, and the properties that identify its nodes
 
+NO_TABLE: Final = "none"  # as the value of ``--same-as``, it says that a table is a new one
 _DAY: Final = r"(?:19|20)\d\d[-_. ]?[01]\d[-_. ]?[0-3]\d|[0-3]\d[-_.][0-3]\d[-_.](?:19|20)\d\d"
 _TIME: Final = r"[-_ T]?[0-2]\d(?:[-_.:]?[0-5]\d){1,2}Z?"
 # What a name gains when a table is exported on another day, or is downloaded a second time.

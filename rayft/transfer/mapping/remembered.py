@@ -15,7 +15,6 @@ from typing import Final
 from rayft.option_spelling import Option, keyword_of
 from rayft.transfer.databases.exported_denials import OMISSION as DENIALS
 from rayft.transfer.mapping.options import (
-    NO_TABLE,
     NODES,
     RELATIONSHIPS,
     MappingOptions,
@@ -24,7 +23,7 @@ from rayft.transfer.mapping.options import (
     flagged_columns,
     option_of,
 )
-from rayft.transfer.mapping.recorded_table import RecordedTable, subject_of
+from rayft.transfer.mapping.recorded_table import NO_TABLE, RecordedTable, subject_of
 from rayft.transfer.questions import Choice
 from rayft.transfer.tables.json_tables import JsonTable
 from rayft.transfer.tables.table import Table

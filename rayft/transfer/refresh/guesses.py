@@ -11,12 +11,12 @@ from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import literal
 from rayft.graph.storage.base.names import PART
 from rayft.graph.values.vector import IntArray
+from rayft.transfer.later_loads.repetition import KeyEffect, key_question
+from rayft.transfer.later_loads.table_identity import same_label_questions
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.questions import Question
 from rayft.transfer.refresh.difference import Difference
 from rayft.transfer.refresh.stored import ids_where, joined_ids
-from rayft.transfer.repetition import KeyEffect, key_question
-from rayft.transfer.table_identity import same_label_questions
 
 
 def guess_questions(

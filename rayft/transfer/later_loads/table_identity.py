@@ -14,12 +14,12 @@ question.
 from collections.abc import Callable, Sequence
 
 from rayft.client.job_handle import JobHandle
+from rayft.transfer.later_loads.recalling import records_of_files
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.mapped_table import MappedTable
-from rayft.transfer.mapping.options import NO_TABLE, MappingOptions, NamedTable
-from rayft.transfer.mapping.recorded_table import RecordedTable, subject_of
+from rayft.transfer.mapping.options import MappingOptions, NamedTable
+from rayft.transfer.mapping.recorded_table import NO_TABLE, RecordedTable, subject_of
 from rayft.transfer.questions import Choice, Question
-from rayft.transfer.recalling import records_of_files
 from rayft.transfer.source_records import record_of
 from rayft.transfer.tables.table import Table
 
