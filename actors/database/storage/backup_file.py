@@ -28,6 +28,10 @@ Formats 4 and 5 are formats 2 and 3 with a manifest (``backup_manifest.py``), wh
 
 A *manifest* describes what a backup holds besides graphs. The *outline* of a backup is its head,
 its directory and its manifest. A branch's *base* is the graph from which it was forked.
+
+For example, the stream of a format 4 file with the databases 0 and 3 has these sections::
+
+  -1 directory | -3 manifest | 0 graph, first MiB | 0 graph, rest | 3 graph
 """
 
 import hashlib
@@ -67,13 +71,14 @@ DATABASES = 2
 BLOCKS = 3
 _WITH_MANIFEST: Final = {DATABASES: 4, BLOCKS: 5}
 
-_NUMBER: Final = struct.Struct("<q")
-_DIRECTORY = -1
-_BLOCKS = -2
-_MANIFEST = -3
+_SECTION_NUMBER: Final = struct.Struct("<q")
+# The numbers of the sections that hold no graph. A graph's section has its database's number.
+_DIRECTORY_SECTION = -1
+_BLOCKS_SECTION = -2
+_MANIFEST_SECTION = -3
 # The section number of a branch's base is the branch's number plus this offset.
-_BASES: Final = 2**32
-_GRAPH: Final = struct.Struct(f"<{DIGEST_BYTES}s16s")
+_FIRST_BASE_SECTION: Final = 2**32
+_DIGEST_AND_UUID: Final = struct.Struct(f"<{DIGEST_BYTES}s16s")
 _SECTION_BYTES: Final = 2**20
 
 
@@ -192,13 +197,15 @@ def write_graph(root: Root, place: LogPlace, created: str) -> Iterator[bytes]:
     yield from _graph_file(root, place, created, digest(root).hex())
 
 
-def _graph_file(root: Root, place: LogPlace, created: str, hashed: str) -> Iterator[bytes]:
+def _graph_file(root: Root, place: LogPlace, created: str, graph_digest: str) -> Iterator[bytes]:
     counts = root.node_count, root.relationship_count
-    head = BackupHead(_origin(root, place), place.index, place.term, hashed, *counts, created)
+    head = BackupHead(
+        _origin_cluster_id(root, place), place.index, place.term, graph_digest, *counts, created
+    )
     return file_pieces(MAGIC, asdict(head), write_snapshot(root))
 
 
-def _origin(root: Root, place: LogPlace) -> str:
+def _origin_cluster_id(root: Root, place: LogPlace) -> str:
     return root.database.replace("-", "") or place.cluster_id
 
 
@@ -216,11 +223,13 @@ def write_databases(
     records = graph_records(directory, manifest)
 
     def stream() -> Iterator[bytes]:
-        yield from _outline(directory, manifest)
+        yield from _outline_sections(directory, manifest)
         for record in records:
             root = graph_of(record)
-            hashed = head.digest if len(records) == 1 else digest(root).hex()
-            yield from _numbered(_section_of(record), _graph_file(root, place, created, hashed))
+            graph_digest = head.digest if len(records) == 1 else digest(root).hex()
+            yield from _numbered_sections(
+                _section_of(record), _graph_file(root, place, created, graph_digest)
+            )
 
     yield from file_pieces(MAGIC, _stored_head(head, manifest), stream())
 
@@ -240,14 +249,18 @@ def write_blocks(
     records = graph_records(directory, manifest)
 
     def stream() -> Iterator[bytes]:
-        yield from _outline(directory, manifest)
+        yield from _outline_sections(directory, manifest)
         packer = BlockPacker(known)
         for record in records:
             root = graph_of(record)
-            yield from _numbered(_BLOCKS, (block.record for block in packer.pack(root)))
-            hashed = bytes.fromhex(head.digest) if len(records) == 1 else quick_digest(root)
-            graph = _GRAPH.pack(hashed, bytes.fromhex(_origin(root, place)))
-            yield from _numbered(_section_of(record), [graph, *packer.names])
+            yield from _numbered_sections(
+                _BLOCKS_SECTION, (block.record for block in packer.pack(root))
+            )
+            graph_digest = bytes.fromhex(head.digest) if len(records) == 1 else quick_digest(root)
+            digest_and_uuid = _DIGEST_AND_UUID.pack(
+                graph_digest, bytes.fromhex(_origin_cluster_id(root, place))
+            )
+            yield from _numbered_sections(_section_of(record), [digest_and_uuid, *packer.names])
 
     yield from file_pieces(MAGIC, _stored_head(head, manifest), stream())
 
@@ -280,30 +293,35 @@ def write_pieces(
     pieces: Iterable[tuple[int | None, bytes]],
 ) -> Iterator[bytes]:
     """Yield a backup file of format 4 or 5, assembled from the output of ``read_pieces``."""
-    numbers: dict[int | None, int] = {None: _BLOCKS}
+    numbers: dict[int | None, int] = {None: _BLOCKS_SECTION}
     numbers.update((one.number, _section_of(one)) for one in graph_records(directory, manifest))
-    sections = (one for number, data in pieces for one in _numbered(numbers[number], [data]))
-    return file_pieces(MAGIC, asdict(head), chain(_outline(directory, manifest), sections))
+    sections = (
+        one for number, data in pieces for one in _numbered_sections(numbers[number], [data])
+    )
+    return file_pieces(MAGIC, asdict(head), chain(_outline_sections(directory, manifest), sections))
 
 
 def _stored_head(head: DatabasesHead, manifest: Manifest | None) -> dict[str, Any]:
     return asdict(replace(head, format=_WITH_MANIFEST[head.format]) if manifest else head)
 
 
-def _outline(directory: DatabaseDirectory, manifest: Manifest | None) -> Iterator[bytes]:
+def _outline_sections(directory: DatabaseDirectory, manifest: Manifest | None) -> Iterator[bytes]:
     """Yield the sections with the directory and, if there is one, the manifest."""
-    yield from _numbered(_DIRECTORY, [directory.encode().encode()])
-    yield from _numbered(_MANIFEST, [manifest.encode()] if manifest else [])
+    yield from _numbered_sections(_DIRECTORY_SECTION, [directory.encode().encode()])
+    yield from _numbered_sections(_MANIFEST_SECTION, [manifest.encode()] if manifest else [])
 
 
 def _section_of(record: DatabaseRecord) -> int:
-    """The section number of a graph. A base's number is negative, and is moved to ``_BASES``."""
-    return record.number if record.number >= 0 else _BASES + ~record.number
+    """The section number of a graph.
+
+    A base's number is negative, and is moved to ``_FIRST_BASE_SECTION``.
+    """
+    return record.number if record.number >= 0 else _FIRST_BASE_SECTION + ~record.number
 
 
 def _graph_number(section: int) -> int:
     """The inverse of ``_section_of``."""
-    return section if section < _BASES else ~(section - _BASES)
+    return section if section < _FIRST_BASE_SECTION else ~(section - _FIRST_BASE_SECTION)
 
 
 def _head_fields(
@@ -318,28 +336,30 @@ def _head_fields(
         root = graph_of(record)
         nodes = nodes + root.node_count
         relationships = relationships + root.relationship_count
-    listed = directory.encode().encode()
-    hashed = digest_of(root) if len(directory) == 1 else hashlib.sha256(listed).digest()
+    encoded_directory = directory.encode().encode()
+    head_digest = (
+        digest_of(root) if len(directory) == 1 else hashlib.sha256(encoded_directory).digest()
+    )
     counts = {"nodes": nodes, "relationships": relationships, "databases": len(directory)}
-    return {**asdict(place), **counts, "digest": hashed.hex()}
+    return {**asdict(place), **counts, "digest": head_digest.hex()}
 
 
-def _numbered(number: int, pieces: Iterable[bytes]) -> Iterator[bytes]:
+def _numbered_sections(number: int, pieces: Iterable[bytes]) -> Iterator[bytes]:
     """Cut bytes into sections, each of which begins with ``number``."""
-    return (_NUMBER.pack(number) + piece for piece in in_pieces(pieces, _SECTION_BYTES))
+    return (_SECTION_NUMBER.pack(number) + piece for piece in in_pieces(pieces, _SECTION_BYTES))
 
 
 def in_pieces(pieces: Iterable[bytes], size: int) -> Iterator[bytes]:
     """Yield the same bytes in pieces of ``size``; the last may be shorter."""
-    rest = bytearray()
+    buffered = bytearray()
     for piece in pieces:
-        rest += piece
-        whole = len(rest) - len(rest) % size
-        for start in range(0, whole, size):
-            yield bytes(rest[start : start + size])
-        del rest[:whole]
-    if rest:
-        yield bytes(rest)
+        buffered += piece
+        complete_bytes = len(buffered) - len(buffered) % size
+        for start in range(0, complete_bytes, size):
+            yield bytes(buffered[start : start + size])
+        del buffered[:complete_bytes]
+    if buffered:
+        yield bytes(buffered)
 
 
 # --- reading: all of these raise CorruptionError --------------------------------------------------
@@ -359,7 +379,7 @@ def read_backup_head(reader: FileReader) -> BackupHead:
 
 def read_outline(reader: FileReader) -> BackupContents:
     """Read only a backup's head, directory and manifest."""
-    return _read_outline(read_backup_head(reader), _sections(reader))
+    return _read_outline(read_backup_head(reader), _read_sections(reader))
 
 
 def read_pieces(reader: FileReader) -> tuple[BackupContents, Iterator[tuple[int | None, bytes]]]:
@@ -368,13 +388,13 @@ def read_pieces(reader: FileReader) -> tuple[BackupContents, Iterator[tuple[int 
     The iterator yields ``(graph number, piece of that graph)``, or ``(None, whole blocks)``.
     """
     head = read_backup_head(reader)
-    sections = _sections(reader)
+    sections = _read_sections(reader)
 
     def rest() -> Iterator[tuple[int | None, bytes]]:
         splitter = RecordSplitter()
         for section, pieces in sections:
             for piece in pieces:
-                if section == _BLOCKS:
+                if section == _BLOCKS_SECTION:
                     yield None, b"".join(block.record for block in splitter.feed(piece))
                 else:
                     yield _graph_number(section), piece
@@ -394,25 +414,25 @@ def _read_outline(
             head, DatabaseDirectory([structs.replace(FIRST, uuid=uuid_of(head.cluster_id))]), {}
         )
     try:
-        directory = DatabaseDirectory.decode(take(_DIRECTORY).decode())
+        directory = DatabaseDirectory.decode(take(_DIRECTORY_SECTION).decode())
     except ValueError as error:
         raise CorruptionError("its directory of databases cannot be read") from error
     # The keys of ``_WITH_MANIFEST`` are the formats without a manifest.
-    manifest = None if head.format in _WITH_MANIFEST else Manifest.decode(take(_MANIFEST))
+    manifest = None if head.format in _WITH_MANIFEST else Manifest.decode(take(_MANIFEST_SECTION))
     return BackupContents(head, directory, {}, manifest=manifest)
 
 
 def read_contents(reader: FileReader) -> BackupContents:
     """Verify a backup's checksums, and find out what it holds, without loading a graph."""
     head = read_backup_head(reader)
-    sections = _sections(reader)
+    sections = _read_sections(reader)
     outline = _read_outline(head, sections)
     sizes = []
     lists = {}
     for section, pieces in sections if isinstance(head, DatabasesHead) else graph_files(reader):
         number = _graph_number(section)
         if isinstance(head, BlocksHead):
-            lists[number] = _block_list(b"".join(pieces))
+            lists[number] = _decode_block_list(b"".join(pieces))
         sizes.append((number, sum(map(len, pieces))))
     records = graph_records(outline.directory, outline.manifest)
     if not sizes or [number for number, _ in sizes] != [record.number for record in records]:
@@ -420,11 +440,11 @@ def read_contents(reader: FileReader) -> BackupContents:
     return replace(outline, sizes=dict(sizes), lists=lists)
 
 
-def _block_list(data: bytes) -> BlockList:
-    if len(data) <= _GRAPH.size:
+def _decode_block_list(data: bytes) -> BlockList:
+    if len(data) <= _DIGEST_AND_UUID.size:
         raise CorruptionError("one of its graphs has no blocks")
-    hashed, origin = _GRAPH.unpack_from(data)
-    return BlockList(hashed.hex(), uuid_of(origin.hex()), data[_GRAPH.size :])
+    graph_digest, origin = _DIGEST_AND_UUID.unpack_from(data)
+    return BlockList(graph_digest.hex(), uuid_of(origin.hex()), data[_DIGEST_AND_UUID.size :])
 
 
 def take_blocks(reader: FileReader, take: Callable[[PackedBlock], None]) -> Iterator[bytes]:
@@ -433,8 +453,8 @@ def take_blocks(reader: FileReader, take: Callable[[PackedBlock], None]) -> Iter
     def stream() -> Iterator[bytes]:
         splitter = RecordSplitter()
         for section in reader.stream():
-            if section.startswith(_NUMBER.pack(_BLOCKS)):
-                for block in splitter.feed(section[_NUMBER.size :]):
+            if section.startswith(_SECTION_NUMBER.pack(_BLOCKS_SECTION)):
+                for block in splitter.feed(section[_SECTION_NUMBER.size :]):
                     take(block)
             else:
                 yield section
@@ -448,14 +468,14 @@ def graph_files(reader: FileReader) -> Iterator[tuple[int, Iterator[bytes]]]:
     Those bytes can be read only until the next database is asked for.
     """
     if isinstance(read_backup_head(reader), DatabasesHead):
-        yield from ((_graph_number(n), pieces) for n, pieces in _sections(reader) if n >= 0)
+        yield from ((_graph_number(n), pieces) for n, pieces in _read_sections(reader) if n >= 0)
     else:
         yield FIRST.number, file_pieces(MAGIC, reader.head(), reader.stream())
 
 
-def _sections(reader: FileReader) -> Iterator[tuple[int, Iterator[bytes]]]:
+def _read_sections(reader: FileReader) -> Iterator[tuple[int, Iterator[bytes]]]:
     """Group consecutive sections by their number, and yield each number with its bytes."""
-    size = _NUMBER.size
+    size = _SECTION_NUMBER.size
     for prefix, sections in groupby(reader.stream(), lambda section: section[:size]):
         yield int.from_bytes(prefix, "little", signed=True), (one[size:] for one in sections)
 
@@ -490,20 +510,20 @@ def check_digest(root: Root, hashed: str) -> None:
 
 def read_in_order(pieces: Iterable[bytes]) -> FileReader:
     """A reader for a backup that comes in pieces. Its stream can be read once."""
-    rest = bytearray()
-    more = iter(pieces)
+    buffered = bytearray()
+    unread_pieces = iter(pieces)
 
     def read(offset: int, size: int) -> bytes:
-        while len(rest) < size and (piece := next(more, None)) is not None:
-            rest.extend(piece)
-        found = bytes(rest[:size])
-        del rest[:size]
-        return found
+        while len(buffered) < size and (piece := next(unread_pieces, None)) is not None:
+            buffered.extend(piece)
+        data = bytes(buffered[:size])
+        del buffered[:size]
+        return data
 
-    return _InOrder(read, None, MAGIC)
+    return _SequentialReader(read, None, MAGIC)
 
 
-class _InOrder(FileReader):
+class _SequentialReader(FileReader):
     _head: dict[str, Any] | None = None
 
     def head(self) -> dict[str, Any]:

@@ -8,6 +8,14 @@ A *place* is the tuple (block name, file number, offset, size). A *draft* is a c
 construction, and a *series* a set of additional files that are written beside it. The *settled*
 block holds the sorted table of a checkpoint's blocks (``block_table.py``). A *spare* is a second
 copy of such metadata (``spares.py``).
+
+A checkpoint is written in these steps (``snapshots.py``)::
+
+  draft = blocks.begin()             # protects its files and its predecessor's from removal
+  ...                                # write the blocks to draft.file, and then the manifest
+  blocks.build_on(name, checkpoint)  # the next checkpoint shares this one's blocks
+  blocks.end(draft)
+  blocks.remove_unused(...)          # deletes the files that no checkpoint needs any more
 """
 
 import threading
@@ -67,8 +75,8 @@ class BlockDirectory:
         self._drafts: set[CheckpointDraft] = set()
         self._series: set[FileSeries] = set()
         self._prepared: FileSeries | None = None
-        self._open: WeakValueDictionary[int, BlockFile] = WeakValueDictionary()
-        self._next_number = max(self._numbers(), default=0) + 1
+        self._open_files: WeakValueDictionary[int, BlockFile] = WeakValueDictionary()
+        self._next_number = max(self._numbers_on_disk(), default=0) + 1
 
     def open(self, manifest: CheckpointManifest, *, may_lack: bool = False) -> Checkpoint:
         """Map a manifest's files.
@@ -77,11 +85,11 @@ class BlockDirectory:
         """
         files = {}
         for number, length in manifest.lengths.items():
-            file = self._open.get(number)
+            file = self._open_files.get(number)
             file = file or BlockFile(self._disk, self._path(number), length, self._on_bad_block)
             if file.loss and not may_lack:
                 raise CorruptionError(f"its file {file.loss}")
-            files[number] = self._open[number] = file
+            files[number] = self._open_files[number] = file
         with self._lock:  # never reuse the number of a listed file, even if that file is missing
             self._next_number = max(self._next_number, max(files, default=0) + 1)
         return Checkpoint(manifest, files)
@@ -103,7 +111,7 @@ class BlockDirectory:
     def has_old_files_open(self) -> bool:
         """Whether a file that the newest checkpoint does not use is still open."""
         with self._lock:
-            return any(number not in self.base.files for number in self._open)
+            return any(number not in self.base.files for number in self._open_files)
 
     def room_bytes(self) -> int:
         """The bytes that a checkpoint may still write.
@@ -111,8 +119,8 @@ class BlockDirectory:
         A checkpoint that frees space may use most of the disk's reserve.
         """
         # Leave an eighth of the reserve free while freeing space, and otherwise half of it.
-        parts = 8 if self.frees_space else 2
-        return self._disk.free_bytes() - limits.DISK_FREE_BYTES_MIN // parts
+        reserve_divisor = 8 if self.frees_space else 2
+        return self._disk.free_bytes() - limits.DISK_FREE_BYTES_MIN // reserve_divisor
 
     def _on_bad_block(self, place: Place, what: str, was_viewed: bool) -> bytes:
         """Return a good copy of a block that cannot be read, or else have the keeper raise.
@@ -167,7 +175,7 @@ class BlockDirectory:
             if name >= self._base_name:
                 self._base_name = name
                 self.base = checkpoint
-                self._open.update(checkpoint.files)
+                self._open_files.update(checkpoint.files)
 
     def forget(self, name: str) -> None:
         """Stop building on the checkpoint with that name, which is being removed."""
@@ -224,7 +232,7 @@ class BlockDirectory:
         with self._lock:
             if series in self._series:
                 self._prepared = series
-                self._open.update(series.files)
+                self._open_files.update(series.files)
 
     def end_series(self, series: FileSeries) -> None:
         with self._lock:
@@ -240,7 +248,7 @@ class BlockDirectory:
         """
         with self._lock:
             # List the files first, because a series may create another one meanwhile.
-            present = set(self._numbers())
+            present = set(self._numbers_on_disk())
             used = {n for draft in self._drafts for n in (draft.file.number, *draft.links)}
             for series in (*self._series, *(draft.prepared for draft in self._drafts)):
                 used.update(series.numbers if series else ())
@@ -248,11 +256,11 @@ class BlockDirectory:
                 used.update(checkpoint.files)
             unused = sorted(present - used)
         for number in unused:
-            if (file := self._open.get(number)) is not None:
+            if (file := self._open_files.get(number)) is not None:
                 file.is_left = True
             self._disk.remove(self._path(number))
 
-    def _numbers(self) -> list[int]:
+    def _numbers_on_disk(self) -> list[int]:
         numbers = map(file_number, self._disk.names(self._directory))
         return [number for number in numbers if number is not None]
 

@@ -6,6 +6,17 @@ each at a multiple of ``ALIGNMENT``, and then their parity (``parity.py``), whic
 did not write. A table (``block_table.py``) says where the blocks are.
 
 A *place* is the tuple (block name, file number, offset, size).
+
+For example, file 7 (``000000000007.blocks``) with a block ``a`` of 20 bytes and a block ``b`` of
+16::
+
+  offset  0        20         32       48
+          | a      | zeros    | b      | parity ...
+
+  places  (name of a, 7, 0, 20) and (name of b, 7, 32, 16)
+
+``BlockWriter`` writes such a file, and its ``finish`` opens it as a ``BlockFile``. A graph refers
+to each of its blocks by a ``MappedBlock``.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -79,9 +90,9 @@ class BlockFile:
             self.loss = f"{path} is missing"
         self._on_bad_block = on_bad_block
         self._is_verified = is_verified
-        self._verified: set[int] = set()  # the offsets of the blocks whose checksums were verified
+        self._verified_offsets: set[int] = set()  # of the blocks whose checksums were verified
         # The offsets of the blocks whose mapped bytes were handed out.
-        self._viewed: set[int] = set()
+        self._viewed_offsets: set[int] = set()
         self.present_bytes = len(self._file.view)
         self.size = length
         self.is_left = False  # whether this file's blocks are moving to newer files
@@ -93,7 +104,7 @@ class BlockFile:
         if self.loss or not disk.link(self.path, path):
             return None
         file = BlockFile(disk, path, self.size, self._on_bad_block, is_verified=self._is_verified)
-        file._verified = self._verified.copy()
+        file._verified_offsets = self._verified_offsets.copy()
         # Opening the link may have failed because of another process's lock.
         return None if file.loss else file
 
@@ -102,17 +113,17 @@ class BlockFile:
         return self._file.read(offset, size)
 
     def has_verified(self, offset: int) -> bool:
-        return self._is_verified or offset in self._verified
+        return self._is_verified or offset in self._verified_offsets
 
     def view(self, place: Place) -> memoryview:
         """The mapped bytes of a block, which is verified at its first use."""
         _, _, offset, size = place
         if not self.has_verified(offset):
             data = self.read(place)
-            if offset not in self._verified:
+            if offset not in self._verified_offsets:
                 # The stored block is damaged, and ``data`` is an intact copy.
                 return memoryview(data)
-        self._viewed.add(offset)
+        self._viewed_offsets.add(offset)
         return self._file.view[offset : offset + size]
 
     def read(self, place: Place) -> bytes:
@@ -121,16 +132,16 @@ class BlockFile:
         The bytes come from a system call and not from the mapping. So other threads run while the
         disk works, and a bad sector is an error instead of SIGBUS.
         """
-        found = _read_verified(self._file.read, place, self.path)
-        offset = place[2]
-        if isinstance(found, bytes):
-            self._verified.add(offset)
-            return found
+        _, _, offset, size = place
+        data_or_error = _read_verified(self._file.read, place, self.path)
+        if isinstance(data_or_error, bytes):
+            self._verified_offsets.add(offset)
+            return data_or_error
         self._is_verified = False
-        self._verified.discard(offset)
+        self._verified_offsets.discard(offset)
         # If the block lies beyond the file's end, report that instead of a wrong checksum.
-        found = self.loss if offset + place[3] > self.present_bytes else found
-        return self._on_bad_block(place, found, offset in self._viewed)
+        damage = self.loss if offset + size > self.present_bytes else data_or_error
+        return self._on_bad_block(place, damage, offset in self._viewed_offsets)
 
     def release_pages(self) -> None:
         release_pages(self._file)
@@ -144,15 +155,16 @@ class BlockFile:
             syndrome = syndrome_of(self._file.read, self.size)
             for name, _, offset, size in places:
                 data = read_leniently(self._file.read, offset, size)
-                if (found := corrected(name, offset, data, syndrome)) is not None:
-                    yield name, found
+                if (repaired := corrected(name, offset, data, syndrome)) is not None:
+                    yield name, repaired
 
     def is_sound(self, place: Place) -> bool:
         """Verify a block unless that was done before, without reporting damage."""
-        if self.has_verified(place[2]):
+        _, _, offset, _ = place
+        if self.has_verified(offset):
             return True
         if is_good := isinstance(_read_verified(self._file.read, place, self.path), bytes):
-            self._verified.add(place[2])
+            self._verified_offsets.add(offset)
         return is_good
 
 
@@ -211,10 +223,10 @@ class BlockWriter:
         self._path = f"{directory}/{file_name(number)}"
         self._on_bad_block = on_bad_block
         self._file: AppendFile | None = None
-        self._synced = 0
-        self._unwritten = bytearray()
+        self._synced_size = 0
+        self._write_buffer = bytearray()
         self._parity = Parity()
-        self._read_back = 0, b""  # a read cache: the offset and the bytes last read from the file
+        self._read_cache = 0, b""  # a read cache: the offset and the bytes last read from the file
 
     def add(self, name: bytes, data: bytes) -> Place:
         """Append a block. It is not durable before ``finish``."""
@@ -223,25 +235,25 @@ class BlockWriter:
         offset = self.size
         self.size = self.size + padded(len(data))
         if len(data) >= _PORTION_BYTES:  # a large block is written without a copy
-            self._write()
+            self._flush()
             self._file.write(data)
             self._parity.add(data)
         else:
-            self._unwritten += data
-        self._unwritten += bytes(padded(len(data)) - len(data))
-        if len(self._unwritten) >= _PORTION_BYTES:
-            self._write()
-        if self.size - self._synced >= SYNC_BYTES:
-            self._write()
+            self._write_buffer += data
+        self._write_buffer += bytes(padded(len(data)) - len(data))
+        if len(self._write_buffer) >= _PORTION_BYTES:
+            self._flush()
+        if self.size - self._synced_size >= SYNC_BYTES:
+            self._flush()
             self._file.sync()
-            self._synced = self.size
+            self._synced_size = self.size
         return name, self.number, offset, len(data)
 
-    def _write(self) -> None:
-        if self._file is not None and self._unwritten:
-            self._file.write(data := bytes(self._unwritten))
+    def _flush(self) -> None:
+        if self._file is not None and self._write_buffer:
+            self._file.write(data := bytes(self._write_buffer))
             self._parity.add(data)
-            self._unwritten.clear()
+            self._write_buffer.clear()
 
     def view(self, place: Place) -> memoryview:
         """Read back a block that was added."""
@@ -252,20 +264,20 @@ class BlockWriter:
 
     def _read(self, offset: int, size: int) -> bytes:
         """Read bytes from the write buffer, the read cache, or else the file."""
-        if (at := offset - (self.size - len(self._unwritten))) >= 0:
-            return bytes(self._unwritten[at : at + size])
-        start, data = self._read_back
+        if (buffer_offset := offset - (self.size - len(self._write_buffer))) >= 0:
+            return bytes(self._write_buffer[buffer_offset : buffer_offset + size])
+        start, data = self._read_cache
         if not start <= offset <= start + len(data) - size:
             start = offset
             data = self._disk.read(self._path, offset, max(size, _PORTION_BYTES))
-            self._read_back = start, data
+            self._read_cache = start, data
         return data[offset - start : offset - start + size]
 
     def finish(self) -> Files:
         """Sync the file, and return it opened, keyed by its number; empty if it has no block."""
         if self._file is None:
             return {}
-        self._write()
+        self._flush()
         self._file.write(self._parity.encode())
         self._file.sync()
         self.close()

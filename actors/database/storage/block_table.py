@@ -10,6 +10,14 @@ and which many checkpoints share::
 The *recent* rows override the settled ones, and every manifest contains all recent rows. Once the
 manifests have together written as many rows as are settled, both levels are merged into a new
 settled block. That at most doubles the work.
+
+For example, block ``a`` has moved to file 9, and block ``b`` has lost its last reference::
+
+  settled  a: file 7, 1 reference    b: file 7, 1 reference    c: file 8, 2 references
+  recent   a: file 9, 1 reference    b: file 7, 0 references
+
+``BlockTable.get`` then finds ``a`` in file 9 and ``c`` in file 8, and returns None for ``b``. A
+*manifest* is the small file that each checkpoint writes (``checkpoint.py``).
 """
 
 from bisect import bisect_left
@@ -102,17 +110,17 @@ class Settled:
         """The position of a block's row, if it has one."""
         keys = self._keys
         key = int.from_bytes(name[: _KEY.itemsize], "little", signed=True)
-        at = bisect_left(keys, key)
+        position = bisect_left(keys, key)
         # A key is only a prefix of the name, so several rows may share it.
-        while at < len(keys) and keys[at] == key:
-            if self.rows.item(at)[0] == name:
-                return at
-            at += 1
+        while position < len(keys) and keys[position] == key:
+            if self.rows.item(position)[0] == name:
+                return position
+            position += 1
         return None
 
     def get(self, name: bytes) -> Row | None:
-        at = self.index(name)
-        return None if at is None else Row(*self.rows.item(at))
+        position = self.index(name)
+        return None if position is None else Row(*self.rows.item(position))
 
 
 class BlockTable:
@@ -138,11 +146,13 @@ class BlockTable:
         self.recent = dict(recent or {})
         self.used = dict(used or {})
         self.size = size
-        self._repeated = 0  # the total of recent rows written to manifests since the last merge
+        self._repeated_rows = (
+            0  # the total of recent rows written to manifests since the last merge
+        )
 
     def copy(self) -> BlockTable:
         table = BlockTable(self.settled, self.recent, self.used, self.size)
-        table._repeated = self._repeated
+        table._repeated_rows = self._repeated_rows
         return table
 
     def get(self, name: bytes) -> Row | None:
@@ -159,10 +169,10 @@ class BlockTable:
         # Take the old row out of the byte counts, and put the new one in.
         for counted, sign in ((before, -1), (row, 1)):
             if counted is not None and counted.is_live:
-                self._use(counted.place, sign)
+                self._count_live_bytes(counted.place, sign)
                 self.size += sign * counted.size
 
-    def _use(self, place: Place, sign: int) -> None:
+    def _count_live_bytes(self, place: Place, sign: int) -> None:
         """Add a block to its file's live bytes (``sign`` 1), or subtract it (-1)."""
         _, file, _, size = place
         self.used[file] = self.used.get(file, 0) + sign * padded(size)
@@ -171,11 +181,11 @@ class BlockTable:
 
     def rows(self, file: int | None = None) -> _Rows:
         """The live rows in the order of files and offsets; only those of ``file`` if given."""
-        rows = self._unordered(file)
+        rows = self._unordered_rows(file)
         ordered: _Rows = rows[np.lexsort((rows["offset"], rows["file"]))]
         return ordered
 
-    def _unordered(self, file: int | None) -> _Rows:
+    def _unordered_rows(self, file: int | None) -> _Rows:
         recent = [row for row in self.recent.values() if row.is_live and file in (None, row.file)]
         settled = self.settled.rows
         if file is not None and file not in self.settled.files:
@@ -190,14 +200,14 @@ class BlockTable:
 
         ``add`` stores a block, given its name and bytes.
         """
-        self._repeated += len(self.recent)
-        if not must_settle and self._repeated < max(len(self.settled.rows), REPEATED_ROWS_MIN):
+        self._repeated_rows += len(self.recent)
+        if not must_settle and self._repeated_rows < max(len(self.settled.rows), REPEATED_ROWS_MIN):
             return
-        data = Settled.encode(self._unordered(None))
+        data = Settled.encode(self._unordered_rows(None))
         if self.settled.place is not None:
-            self._use(self.settled.place, -1)
+            self._count_live_bytes(self.settled.place, -1)
         place = add(block_name(data), data)
-        self._use(place, 1)
+        self._count_live_bytes(place, 1)
         self.settled = Settled(place, data)
         self.recent = {}
-        self._repeated = 0
+        self._repeated_rows = 0

@@ -64,16 +64,20 @@ class CheckpointManifest:
     def decode(data: bytes) -> CheckpointManifest:
         """Decode a manifest. Raises ``CorruptionError`` if it is malformed."""
         try:
-            top, name, file, offset, length, size, count = _HEAD.unpack_from(data)
-            end = _HEAD.size + count * _FILE.size
-            files = [_FILE.unpack_from(data, at) for at in range(_HEAD.size, end, _FILE.size)]
-            recent = decode_rows(data[end:])
+            top, settled_name, settled_file, settled_offset, settled_size, size, file_count = (
+                _HEAD.unpack_from(data)
+            )
+            files_end = _HEAD.size + file_count * _FILE.size
+            files = [_FILE.unpack_from(data, at) for at in range(_HEAD.size, files_end, _FILE.size)]
+            recent = decode_rows(data[files_end:])
         except (struct.error, ValueError) as error:
             raise CorruptionError("its list of blocks ends too early") from error
-        settled = (name, file, offset, length) if file else None
+        settled = (
+            (settled_name, settled_file, settled_offset, settled_size) if settled_file else None
+        )
         lengths = {number: file_bytes for number, file_bytes, _ in files}
-        named = {row.file for row in recent.values() if row.is_live} | {file}
-        if not named <= {0, *lengths}:
+        referenced_files = {row.file for row in recent.values() if row.is_live} | {settled_file}
+        if not referenced_files <= {0, *lengths}:
             raise CorruptionError("its list of blocks is inconsistent")
         used = {number: used_bytes for number, _, used_bytes in files}
         return CheckpointManifest(top, settled, size, lengths, used, recent)

@@ -5,6 +5,13 @@ that a change of one database among thousands writes one page:
 
 * A page of graphs is a directory. It lists the tops of the graphs whose numbers are in one range.
 * A page of the directory of databases is a leaf, which holds JSON.
+
+For example, with the graphs 0, 1 and 200::
+
+  top -+- page of graphs 0 (numbers 0 to 127) ---+- top block of graph 0
+       |                                         +- top block of graph 1
+       +- page of graphs 1 (numbers 128 to 255) --- top block of graph 200
+       +- pages of the directory of databases
 """
 
 import struct
@@ -81,9 +88,9 @@ class CheckpointCatalog(Struct, frozen=True):
                 before is assumed to be unchanged.
         """
         graph_pages = self._changed_graph_pages(tops, sink)
-        known = {id(page.contents): page for page in self.database_pages}
+        old_pages = {id(page.contents): page for page in self.database_pages}
         database_pages = [
-            known.get(id(page)) or _DatabasePage(put(sink, encode_page(page)), page)
+            old_pages.get(id(page)) or _DatabasePage(put(sink, encode_page(page)), page)
             for page in databases
         ]
         top = DirectoryWriter()
@@ -94,15 +101,21 @@ class CheckpointCatalog(Struct, frozen=True):
     def _changed_graph_pages(
         self, tops: Mapping[int, bytes | None], sink: Sink
     ) -> dict[int, _GraphPage]:
-        changes: dict[int, dict[int, bytes | None]] = {}
+        changes_by_page: dict[int, dict[int, bytes | None]] = {}
         for number, top in tops.items():
-            changes.setdefault(number // _NUMBERS_PER_PAGE, {})[number] = top
+            changes_by_page.setdefault(number // _NUMBERS_PER_PAGE, {})[number] = top
         pages = dict(self.graph_pages)
-        for key, changed in changes.items():
-            merged = {**pages.pop(key).tops, **changed} if key in pages else changed
-            if kept := {number: top for number, top in sorted(merged.items()) if top is not None}:
+        for page_number, page_changes in changes_by_page.items():
+            merged = (
+                {**pages.pop(page_number).tops, **page_changes}
+                if page_number in pages
+                else page_changes
+            )
+            if page_tops := {
+                number: top for number, top in sorted(merged.items()) if top is not None
+            }:
                 writer = DirectoryWriter()
-                writer.directories = list(kept.values())
-                writer.data(b"".join(map(_NUMBER.pack, kept)))
-                pages[key] = _GraphPage(writer.put(sink), kept)
+                writer.directories = list(page_tops.values())
+                writer.data(b"".join(map(_NUMBER.pack, page_tops)))
+                pages[page_number] = _GraphPage(writer.put(sink), page_tops)
         return pages

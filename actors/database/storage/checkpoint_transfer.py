@@ -53,9 +53,9 @@ class Outgoing:
         self._head = PREFIX.pack(MAGIC, len(manifest_file)) + manifest_file + settled
         self._checkpoint = checkpoint
         self._rows = checkpoint.table.rows()
-        self._ends = len(self._head) + np.cumsum(self._rows["size"], dtype=np.int64)
+        self._block_ends = len(self._head) + np.cumsum(self._rows["size"], dtype=np.int64)
         self.size = sent_bytes(len(manifest_file), checkpoint.manifest)
-        self._last = -1, b""  # the row and the bytes of the block in which the last read ended
+        self._last_block = -1, b""  # the row and bytes of the block in which the last read ended
 
     def read(self, offset: int, size: int, lost: Container[bytes] = ()) -> bytes:
         """Read a range of the transfer. Blocks named in ``lost`` are sent as placeholders."""
@@ -63,19 +63,19 @@ class Outgoing:
         parts = [self._head[offset:end]]
         offset += len(parts[0])
         while offset < end:
-            row = int(np.searchsorted(self._ends, offset, side="right"))
-            if self._last[0] != row:
+            row = int(np.searchsorted(self._block_ends, offset, side="right"))
+            if self._last_block[0] != row:
                 name, _, _, length = place = self._rows.item(row)[:4]
                 read = self._checkpoint.read_at
-                self._last = row, placeholder(name, length) if name in lost else read(place)
-            block = self._last[1]
-            start = offset - (int(self._ends[row]) - len(block))
+                self._last_block = row, placeholder(name, length) if name in lost else read(place)
+            block = self._last_block[1]
+            start = offset - (int(self._block_ends[row]) - len(block))
             parts.append(block[start : start + end - offset])
             offset += len(parts[-1])
         return b"".join(parts)
 
 
-class _Lacking(Struct, frozen=True):
+class _LackingBlock(Struct, frozen=True):
     """A block that the receiver lacks: the sender's row, and its span in the transfer."""
 
     row: Row
@@ -86,19 +86,19 @@ class _Lacking(Struct, frozen=True):
 def _kept_places(rows: list[Row], base: Checkpoint, blocks: BlockDirectory) -> dict[bytes, Place]:
     """Find the blocks of ``rows`` that ``base`` has and that can stay in their current files."""
     kept = {own.name: own.place for row in rows if (own := base.table.get(row.name)) is not None}
-    used = Counter[int]()
+    used_bytes = Counter[int]()
     for _, file, _, size in kept.values():
-        used[file] += padded(size)
+        used_bytes[file] += padded(size)
 
     def places_in(file: int) -> list[Place]:
         return [place for place in kept.values() if place[1] == file]
 
-    lacking = sum(row.size for row in rows if row.name not in kept)
-    sizes = {number: file.size for number, file in base.files.items()}
+    lacking_bytes = sum(row.size for row in rows if row.name not in kept)
+    file_sizes = {number: file.size for number, file in base.files.items()}
     if blocks.frees_space:
-        emptied = files_to_empty(used, blocks.to_empty, blocks.room_bytes() - lacking)
+        emptied = files_to_empty(used_bytes, blocks.to_empty, blocks.room_bytes() - lacking_bytes)
         return {name: place for name, place in kept.items() if place[1] not in emptied}
-    for name, _, _, _ in blocks_to_move(used, sizes, places_in, lacking):
+    for name, _, _, _ in blocks_to_move(used_bytes, file_sizes, places_in, lacking_bytes):
         del kept[name]
     return kept
 
@@ -122,31 +122,33 @@ class BlockReceiver:
         self._base = base
         self._file = file
         self._table = BlockTable()  # records where each block is stored on this server
-        self._lacking: deque[_Lacking] = deque()
-        self._block = bytearray()  # the bytes received of the first lacking block
-        self._end = offset
-        self._has_rows = False
+        self._lacking: deque[_LackingBlock] = deque()
+        self._partial_block = bytearray()  # the bytes received of the first lacking block
+        # The offset in the transfer after the last block that was expected or skipped.
+        self._listed_end = offset
+        # Whether the sender's table is known. Until then, only its settled rows are expected.
+        self._has_table = False
         if manifest.settled is None:
             self._list_blocks(Settled())
         else:
-            self._expect(Row(*manifest.settled))
+            self._expect_block(Row(*manifest.settled))
 
-    def _expect(self, row: Row) -> None:
+    def _expect_block(self, row: Row) -> None:
         """Add a block to those that must be received, at the next offset of the transfer."""
-        self._lacking.append(_Lacking(row, self._end, self._end + row.size))
-        self._end += row.size
+        self._lacking.append(_LackingBlock(row, self._listed_end, self._listed_end + row.size))
+        self._listed_end += row.size
 
     def _list_blocks(self, settled: Settled) -> None:
         """Go through the sender's table, and either keep or expect each of its blocks."""
         rows = [Row(*row) for row in self._manifest.table(settled).rows().tolist()]
         kept = _kept_places(rows, self._base, self._blocks)
-        self._has_rows = True
+        self._has_table = True
         for row in rows:
             if (place := kept.get(row.name)) is None:
-                self._expect(row)
+                self._expect_block(row)
             else:
                 self._enter(row, place)
-                self._end += row.size
+                self._listed_end += row.size
 
     def _enter(self, row: Row, place: Place) -> None:
         """Record where a block is on this server, with the sender's reference counts."""
@@ -155,22 +157,24 @@ class BlockReceiver:
     @property
     def wanted(self) -> int:
         """The offset of the next byte that is needed."""
-        return self._lacking[0].start + len(self._block) if self._lacking else self._end
+        return (
+            self._lacking[0].start + len(self._partial_block) if self._lacking else self._listed_end
+        )
 
     def take(self, offset: int, data: bytes) -> None:
         """Store the needed bytes of a received chunk. Raises ``CorruptionError`` on damage."""
         while self._lacking and offset <= self.wanted <= offset + len(data):
             lacking = self._lacking[0]
-            self._block += data[self.wanted - offset : lacking.end - offset]
+            self._partial_block += data[self.wanted - offset : lacking.end - offset]
             if self.wanted < lacking.end:
                 return
-            block = bytes(self._block)
+            block = bytes(self._partial_block)
             row = lacking.row
             if block_name(block) != row.name and not self._accepts_loss(row, block):
                 raise CorruptionError(f"the block at byte {lacking.start} has a wrong checksum")
             self._lacking.popleft()
-            self._block.clear()
-            if self._has_rows:
+            self._partial_block.clear()
+            if self._has_table:
                 self._enter(row, self._file.add(row.name, block))
             else:
                 self._list_blocks(Settled(row.place, block))

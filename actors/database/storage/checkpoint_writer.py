@@ -94,10 +94,13 @@ class CheckpointWriter(MendingSink, SeparatingSink):
         # Merged runs take room beside the old ones, and so do dead blocks that are left in place.
         self._has_spare_room = blocks.room_bytes() > base.size
         self._table = base.table.copy()
+        # The places of the new blocks, by name.
         self._added = dict(draft.prepared.places) if draft.prepared else {}
         # The directory blocks already copied from other checkpoints.
-        self._copied: set[bytes] = set()
-        self._looked_at = -SYNC_BYTES  # ``_written_bytes`` at the last check for free disk space
+        self._copied_directories: set[bytes] = set()
+        self._room_checked_at = (
+            -SYNC_BYTES
+        )  # ``_written_bytes`` at the last check for free disk space
         # The stored graphs that this checkpoint includes unchanged.
         self.taken_over: list[StoredGraph] = []
         # The intact copies of damaged blocks that this checkpoint writes.
@@ -132,8 +135,8 @@ class CheckpointWriter(MendingSink, SeparatingSink):
 
     def _check_room(self, size: int) -> None:
         """Raise ``NoDiskRoom`` if ``size`` bytes do not fit. It checks only now and then."""
-        if self._written_bytes + size - self._looked_at >= SYNC_BYTES:
-            self._looked_at = self._written_bytes
+        if self._written_bytes + size - self._room_checked_at >= SYNC_BYTES:
+            self._room_checked_at = self._written_bytes
             if self._blocks.room_bytes() < size:
                 raise NoDiskRoom(self._written_bytes + size)
 
@@ -149,61 +152,70 @@ class CheckpointWriter(MendingSink, SeparatingSink):
         """Write the graphs and the directory of databases durably, but not the manifest.
 
         Raises ``NoDiskRoom`` before the disk is full.
-
-        The steps are:
-
-        1. Write the new blocks of the changed graphs, and the catalog that lists all graphs.
-        2. Update the reference counts, which determines the live blocks.
-        3. Move blocks: good copies of damaged ones, and those of files that are to be emptied.
-        4. Finish the table and the files, and open the result as a ``Checkpoint``.
         """
-        base = self._base
-        table = self._table
-        catalog = base.catalog
+        catalog = self._write_graphs_and_catalog(roots, databases)
+
+        # The reference counts determine which blocks are live.
+        if not self._update_reference_counts(catalog.top, self._base.manifest.top):
+            # A directory block that is still in use is damaged, too.
+            with suppress(CorruptionError):
+                self._recount_references(catalog.top)
+
+        # Move blocks: good copies of damaged ones, and those of files that are to be emptied.
+        mended = self._write_mended_blocks()
+        new_bytes = self._written_bytes
+        moved = mended + self._merge_files() + self._renumber_files()
+        moved_bytes = self._written_bytes - new_bytes + self._lasting.size
+
+        settled = self._table.settled.place
+        is_settled_damaged = settled is not None and settled[0] in self.mended
+        self._table.finish(self._add, must_settle=is_settled_damaged or settled in moved)
+        checkpoint = self._finish_files(catalog)
+        oldest_merged = min((file for _, file, _, _ in moved), default=inf)
+        return WrittenCheckpoint(
+            checkpoint, StoredGraphs(checkpoint), new_bytes, moved_bytes, oldest_merged
+        )
+
+    def _write_graphs_and_catalog(
+        self, roots: Roots, databases: Sequence[Mapping[Any, Any]]
+    ) -> CheckpointCatalog:
+        """Write the new blocks of the changed graphs, and the catalog that lists all graphs."""
+        catalog = self._base.catalog
         tops = dict[int, bytes | None]()
         # A damaged page of the catalog is written again from memory.
         if self._blocks.damage.missing:
-            catalog, tops = CheckpointCatalog(), {n: catalog.top_of(n) for n in catalog.numbers()}
-        changes = self._changes(roots)
+            tops = {number: catalog.top_of(number) for number in catalog.numbers()}
+            catalog = CheckpointCatalog()
+        changes = self._changed_graphs(roots)
         for number, top in tops.items():
             if top and number not in changes:
-                tops[number] = self._with_sound_indexes(StoredGraph(base, top)) or top
+                tops[number] = self._with_sound_indexes(StoredGraph(self._base, top)) or top
         for number, root in changes.items():
             try:
-                tops[number] = None if root is None else self._top_of(root)
+                tops[number] = None if root is None else self._write_any_graph(root)
             except DamageError as error:
                 error.graph = number
                 raise
-        catalog = catalog.changed(tops, databases, self)
-        if not self._count(catalog.top, base.manifest.top):
-            # A directory block that is still in use is damaged, too.
-            with suppress(CorruptionError):
-                self._count_anew(catalog.top)
-        mended = self._write_copies()
-        new_bytes = self._written_bytes
-        moved = mended + self._merge() + self._renumber()
-        moved_bytes = self._written_bytes - new_bytes + self._lasting.size
-        settled = table.settled.place
-        is_damaged = settled is not None and settled[0] in self.mended
-        table.finish(self._add, must_settle=is_damaged or settled in moved)
+        return catalog.changed(tops, databases, self)
+
+    def _finish_files(self, catalog: CheckpointCatalog) -> Checkpoint:
+        """Make the new files durable, and open the result as a ``Checkpoint``."""
+        base = self._base
+        table = self._table
         self._runs.finish()
         self._lasting.finish()
         files = {**base.files, **self._file.finish(), **self._lasting.files, **self._renumbered}
         files.update(self._runs.files)
         files.update(self._prepared.files if self._prepared else {})
-        checkpoint = Checkpoint(
-            CheckpointManifest.of(catalog.top, table, files), files, base.shared
-        )
+        manifest = CheckpointManifest.of(catalog.top, table, files)
+        checkpoint = Checkpoint(manifest, files, base.shared)
         if table.settled is not base.table.settled:
             table.settled = checkpoint.map_settled()  # replace the in-memory copy by the mapped one
         checkpoint.table = table
         checkpoint.catalog = catalog
-        oldest = min((file for _, file, _, _ in moved), default=inf)
-        return WrittenCheckpoint(
-            checkpoint, StoredGraphs(checkpoint), new_bytes, moved_bytes, oldest
-        )
+        return checkpoint
 
-    def _changes(self, roots: Roots) -> Changes:
+    def _changed_graphs(self, roots: Roots) -> Changes:
         """The graphs that may have changed since the previous checkpoint."""
         if isinstance(roots, ChangedRoots):
             stored = roots.stored
@@ -211,10 +223,10 @@ class CheckpointWriter(MendingSink, SeparatingSink):
                 return roots.changes
         return {**dict.fromkeys(self._base.catalog.numbers()), **roots}
 
-    def _top_of(self, root: Root | StoredRoot) -> bytes:
+    def _write_any_graph(self, root: Root | StoredRoot) -> bytes:
         """Write those of a graph's blocks that are new, and return the name of its top block."""
         if isinstance(root, UploadedBlocks):
-            return self._finish(root.write(self))
+            return self._run_steps(root.write(self))
         if isinstance(root, UploadedGraph):
             self._copy_tree(root.top, root.blocks)
             return root.top
@@ -242,7 +254,7 @@ class CheckpointWriter(MendingSink, SeparatingSink):
     def _copy_tree(self, top: bytes, source: Checkpoint | UploadedBlocks) -> None:
         """Copy the missing blocks under ``top`` from ``source``, without opening the graph."""
         row = self._base.table.get(top)
-        if (row is not None and row.as_directory) or top in self._copied:
+        if (row is not None and row.as_directory) or top in self._copied_directories:
             return
         listed = DirectoryReader(source, top)
         for name in listed.directories:
@@ -250,16 +262,16 @@ class CheckpointWriter(MendingSink, SeparatingSink):
         for name in (*listed.leaves, top):
             listed.block(name).keep(self)
             self._rest()
-        self._copied.add(top)
+        self._copied_directories.add(top)
 
     def _write_graph(self, root: Root) -> bytes:
         if missing := self._blocks.damage.missing:
             mark_damaged_segments(root, set(missing))
         defers = self._defers_merges if self._has_spare_room else lambda: True
         steps = write_root(root, self, with_searches=True, may_narrow=True, defers_merges=defers)
-        return self._finish(steps)
+        return self._run_steps(steps)
 
-    def _finish(self, steps: Steps[bytes]) -> bytes:
+    def _run_steps(self, steps: Steps[bytes]) -> bytes:
         """Run a generator of writing steps to its end, and return the top block that it names."""
         try:
             while True:
@@ -269,45 +281,45 @@ class CheckpointWriter(MendingSink, SeparatingSink):
             top: bytes = end.value
             return top
 
-    def _count(self, top: bytes, old_top: bytes) -> bool:
+    def _update_reference_counts(self, top: bytes, old_top: bytes) -> bool:
         """Update the reference counts, as the tree at ``top`` replaces the one at ``old_top``.
 
         The trees are visited level by level, so that shared subtrees cancel out. Returns False if
         an obsolete directory is damaged, so that its references could not be subtracted.
         """
         is_exact = True
-        directories = Counter([top])
-        leaves = Counter[bytes]()
-        directories.subtract([old_top] if old_top else [])
-        while directories:
-            level = directories
-            directories = Counter()
+        directory_changes = Counter([top])
+        leaf_changes = Counter[bytes]()
+        directory_changes.subtract([old_top] if old_top else [])
+        while directory_changes:
+            level = directory_changes
+            directory_changes = Counter()
             for name, change in level.items():
                 if not change:
                     continue
-                row = self._row(name)
+                row = self._current_row(name)
                 self._table.set(row._replace(as_directory=row.as_directory + change))
                 # ``row`` has the old count. A directory that becomes live adds a reference to each
                 # block that it lists, and one that dies takes those away.
                 if not row.as_directory:
                     listed = DirectoryReader(self, name)
-                    directories.update(listed.directories)
-                    leaves.update(listed.leaves)
+                    directory_changes.update(listed.directories)
+                    leaf_changes.update(listed.leaves)
                 elif not row.as_directory + change:
                     try:
                         listed = DirectoryReader(self, name)
-                        directories.subtract(listed.directories)
-                        leaves.subtract(listed.leaves)
+                        directory_changes.subtract(listed.directories)
+                        leaf_changes.subtract(listed.leaves)
                     except CorruptionError:
                         is_exact = False
                 self._rest()
-        for name, change in leaves.items():
+        for name, change in leaf_changes.items():
             if change:
-                row = self._row(name)
+                row = self._current_row(name)
                 self._table.set(row._replace(as_leaf=row.as_leaf + change))
         return is_exact
 
-    def _count_anew(self, top: bytes) -> None:
+    def _recount_references(self, top: bytes) -> None:
         """Recompute all reference counts from scratch, by reading every directory block."""
         directories = Counter([top])
         leaves = Counter[bytes]()
@@ -322,7 +334,7 @@ class CheckpointWriter(MendingSink, SeparatingSink):
             if counts != [leaves[name], directories[name]]:
                 self._table.set(Row(name, file, offset, size, leaves[name], directories[name]))
 
-    def _write_copies(self) -> list[Place]:
+    def _write_mended_blocks(self) -> list[Place]:
         """Write the intact copies of damaged blocks, and return the blocks' old locations."""
         self.mended = self._blocks.damage.copies.copy()
         rows = filter(None, map(self._table.get, self.mended))
@@ -333,7 +345,7 @@ class CheckpointWriter(MendingSink, SeparatingSink):
             self._table.set(row._replace(file=file, offset=offset))
         return [row.place for row in damaged]
 
-    def _row(self, name: bytes) -> Row:
+    def _current_row(self, name: bytes) -> Row:
         """A block's table row with its current reference counts, which may be zero."""
         if (row := self._table.get(name)) is not None:
             return row
@@ -343,10 +355,10 @@ class CheckpointWriter(MendingSink, SeparatingSink):
             return Row(*row.place)
         raise CorruptionError(f"block {name.hex()} of the stored graph is missing")
 
-    def _renumber(self) -> list[Place]:
+    def _renumber_files(self) -> list[Place]:
         """Give new numbers to the files in which holes will be punched (``holes.py``).
 
-        Like ``_merge``, this returns the old places of the affected blocks.
+        Like ``_merge_files``, this returns the old places of the affected blocks.
         """
         table = self._table
         settled = self._table.settled.place
@@ -355,21 +367,22 @@ class CheckpointWriter(MendingSink, SeparatingSink):
         if not wanted:
             return []
         all_rows = table.rows()
-        for old in sorted(wanted):
-            number, file = self._blocks.renumber(self._draft, self._base.files[old])
+        for old_number in sorted(wanted):
+            new_number, file = self._blocks.renumber(self._draft, self._base.files[old_number])
             if file is None:
                 continue
-            rows = [Row(*row) for row in all_rows[all_rows["file"] == old].tolist()]
+            rows = [Row(*row) for row in all_rows[all_rows["file"] == old_number].tolist()]
             file.unreachable = dead_spans([(row.offset, row.size) for row in rows], file.size)
-            self._base.files[old].is_left, self._renumbered[number] = True, file
+            self._base.files[old_number].is_left = True
+            self._renumbered[new_number] = file
             for row in rows:
-                table.set(row._replace(file=number))
+                table.set(row._replace(file=new_number))
                 moved.append(row.place)
-            moved += [settled] if settled is not None and settled[1] == old else []
+            moved += [settled] if settled is not None and settled[1] == old_number else []
             self._rest()
         return moved
 
-    def _merge(self) -> list[Place]:
+    def _merge_files(self) -> list[Place]:
         """Move blocks out of old files, and return their old places.
 
         These may include the block table's own sorted block, which the caller must then rewrite.
@@ -385,16 +398,18 @@ class CheckpointWriter(MendingSink, SeparatingSink):
         used = {number: size for number, size in table.used.items() if number in files}
         sizes = {number: file.size for number, file in files.items()}
         room = self._blocks.room_bytes()
-        is_large = False
+        uses_lasting_files = False
         if self._blocks.frees_space:
             emptied = files_to_empty(used, self._blocks.to_empty, room)
             moved = [place for file in emptied for place in places_in(file)]
-            is_large = sum([used[file] for file in emptied]) >= self._lasting.file_bytes // 2
+            uses_lasting_files = (
+                sum([used[file] for file in emptied]) >= self._lasting.file_bytes // 2
+            )
         else:
             room -= limits.DISK_FREE_BYTES_MIN // 2
-            waits = self._has_spare_room and self._defers_merges()
+            is_loading = self._has_spare_room and self._defers_merges()
             written = self._written_bytes
-            moved = blocks_to_move(used, sizes, places_in, written, room, is_loading=waits)
+            moved = blocks_to_move(used, sizes, places_in, written, room, is_loading=is_loading)
         for place in moved:
             files[place[1]].is_left = True
             if place != settled:
@@ -402,8 +417,10 @@ class CheckpointWriter(MendingSink, SeparatingSink):
                 with suppress(CorruptionError):
                     # Directory blocks stay out of the long-lived files, because any write below one
                     # replaces it.
-                    row = self._row(place[0])
-                    target = self._lasting if is_large and not row.as_directory else self._file
+                    row = self._current_row(place[0])
+                    target = (
+                        self._lasting if uses_lasting_files and not row.as_directory else self._file
+                    )
                     _, file, offset, _ = target.add(row.name, self._base.read_at(place))
                     table.set(row._replace(file=file, offset=offset))
                 self._rest()

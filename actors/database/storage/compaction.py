@@ -1,39 +1,39 @@
 """Decides when a snapshot is due, and which of the entries that it covers stay in the log.
 
-A snapshot is due after ``threshold`` entries, or after ``limits.LOG_REPLAYED_BYTES`` of them,
-whichever comes first. Servers stagger their snapshots: each takes its first one early, by a
-fraction of the threshold that depends on its id, so that a majority is undisturbed while one server
-writes.
+The owner reports each batch of entries to ``applied``, and asks ``due``. Around a snapshot it calls
+``begin`` and ``at``, and then ``keep_from`` says where to cut the log. A *checkpoint* is a snapshot
+that writes only what has changed.
 
-A checkpoint writes only what has changed, so it is due sooner: when the log since the last one
-would take ``REPLAY_SECONDS`` to replay. The estimate is the processor time of the original writes,
-because their wall time includes waits for other threads that a replay does not have. Slow
-checkpoints are taken less often, so that they cost at most a tenth of the writes' time. When writes
-have ended, or the server is stopping, a much shorter log makes a checkpoint due.
+When a snapshot is due:
 
-A bulk load takes five times the bytes of its log in the heap, until a checkpoint has stored them.
-So a checkpoint is also due when the log's large entries reach 1/``BULK_DIVISOR`` of the last
-checkpoint's size, and at least ``BULK_BYTES_MIN``. The heap then stays in proportion to the data.
-Small writes do not count for this: they are scattered, so a checkpoint writes far more than their
-bytes.
+* After ``threshold`` entries, or after ``limits.LOG_REPLAYED_BYTES`` of them. Each server takes its
+  first one early, by a fraction of the threshold that depends on its id, so that a majority is
+  undisturbed while one server writes.
+* A checkpoint is due sooner: when the log since the last one would take ``REPLAY_SECONDS`` to
+  replay. The estimate is the processor time of the original writes, because their wall time
+  includes waits that a replay does not have. Slow checkpoints are taken less often, so that they
+  cost at most a tenth of the writes' time. When writes have ended, or the server is stopping, a
+  much shorter log is enough.
+* A few expensive entries can also reach ``REPLAY_SECONDS``, but the leader spends most of that time
+  finding what to write, which a replay skips. So within a *burst* of uninterrupted writes, each
+  checkpoint after the first waits for ``BURST_ENTRIES`` entries, or ``BURST_SECONDS`` of work.
+* A bulk load takes five times the bytes of its log in the heap, until a checkpoint has stored them.
+  So one is also due when the log's large entries reach 1/``BULK_DIVISOR`` of the last checkpoint's
+  size, and at least ``BULK_BYTES_MIN``. Small writes do not count for this: they are scattered, so
+  a checkpoint writes far more than their bytes.
+* A witness copies its snapshots from the leader. So that this takes no more of the network than the
+  log does, it also waits until the log is as large as the last snapshot, within
+  ``limits.WITNESS_LOG_BYTES_MAX``.
 
-A few expensive entries can also reach ``REPLAY_SECONDS``, but the leader spends most of that time
-finding what to write, which a replay skips. So within a *burst* of uninterrupted writes, each
-checkpoint after the first waits for ``BURST_ENTRIES`` entries, or ``BURST_SECONDS`` of work.
+Which of the covered entries stay in the log:
 
-A witness copies its snapshots from the leader. So that this takes no more of the network than the
-log does, it also waits until the log is as large as the last snapshot, within
-``limits.WITNESS_LOG_BYTES_MAX``.
-
-Some of the entries that a snapshot covers are kept, so that a follower that is a little behind gets
-the entries that it lacks and not the whole graph: a tenth of the threshold, at most
-``limits.LOG_KEPT_BYTES_MAX``. While a snapshot is being sent to a follower, the entries after that
-snapshot are kept as well, at most ``limits.LOG_BYTES_MAX``: it will need them next, and without
-them it would be sent one snapshot after another for ever.
-
-Entries that the log archive lacks are kept as well, up to ``limits.LOG_UNARCHIVED_BYTES_MAX``.
-An archive is well ahead of its position in the log, so beyond that the newest of them stay. Once it
-needs older ones, all are dropped, and nothing more is kept for the archive until it has advanced.
+* A tenth of the threshold, at most ``limits.LOG_KEPT_BYTES_MAX``, so that a follower that is a
+  little behind gets the entries that it lacks and not the whole graph.
+* Those after a snapshot that is being sent to a follower, at most ``limits.LOG_BYTES_MAX``. Without
+  them it would be sent one snapshot after another for ever.
+* Those that the log archive lacks, up to ``limits.LOG_UNARCHIVED_BYTES_MAX``. An archive is well
+  ahead of its position in the log, so beyond that the newest of them stay. Once it needs older
+  ones, all are dropped, and nothing more is kept for the archive until it has advanced.
 """
 
 from collections import deque
@@ -90,14 +90,15 @@ class Compaction:
         copies: bool = False,
         covered: Sequence[tuple[int, int]] = (),
     ) -> None:
-        self._copies = copies
+        self._copies_snapshots = copies
         self._threshold = threshold
         self.snapshot_index = snapshot_index
-        self._index = snapshot_index  # last entry seen
+        self._applied_index = snapshot_index  # last entry seen
         # After a restart, Raft sends followers no entry before this index, even if it is on disk.
         self._first_sendable = snapshot_index + 1
+        # The number of entries after which the next snapshot is due. The first one comes early.
         self._due = threshold - threshold * (server_id % PHASES) // PHASE_PARTS
-        self._bytes = 0  # the log bytes applied since the last snapshot began
+        self._log_bytes = 0  # the log bytes applied since the last snapshot began
         self._loaded_bytes = 0  # the part of those bytes that is in large entries
         self._snapshot_bytes = snapshot_bytes
         # (last index, bytes) of each batch of applied entries that may still be in the log.
@@ -111,7 +112,9 @@ class Compaction:
         self.is_in_burst = False
         self.cost_seconds = 0.0  # the duration of the last checkpoint, without its pauses
         self.unarchived = 0  # the entries after this index were dropped before they were archived
-        self._fitting = 0  # the entries before this index have exceeded the limit for an archive
+        self._first_archivable = (
+            0  # the entries before this index have exceeded the limit for an archive
+        )
 
     @property
     def is_enabled(self) -> bool:
@@ -124,18 +127,18 @@ class Compaction:
         sizes = [len(entry.data) for entry in entries]
         if (size := sum(sizes)) >= BULK_ENTRY_BYTES_MIN:
             self._loaded_bytes += sum(one for one in sizes if one >= BULK_ENTRY_BYTES_MIN)
-        self._index = entries[-1].index
-        self._bytes += size
-        self._runs.append((self._index, size))
+        self._applied_index = entries[-1].index
+        self._log_bytes += size
+        self._runs.append((self._applied_index, size))
 
     @property
     def due(self) -> bool:
         """Whether a snapshot should be taken now."""
         if self._threshold < 0:
             return False
-        entries = self._index - self.snapshot_index
-        if self._copies:
-            size = self._bytes + entries * ENTRY_OVERHEAD_BYTES
+        entries = self._applied_index - self.snapshot_index
+        if self._copies_snapshots:
+            size = self._log_bytes + entries * ENTRY_OVERHEAD_BYTES
             is_long = entries >= self._due or size >= limits.LOG_REPLAYED_BYTES
             return is_long and size >= min(self._snapshot_bytes, limits.WITNESS_LOG_BYTES_MAX)
         if self.incremental:
@@ -144,7 +147,7 @@ class Compaction:
                 seconds = max(seconds, BURST_SECONDS)
             if entries and (self.work_seconds >= seconds or self._loaded_bytes >= self._bulk_bytes):
                 return True
-        return entries >= self._due or self._bytes >= min(
+        return entries >= self._due or self._log_bytes >= min(
             limits.LOG_REPLAYED_BYTES, limits.LOG_BYTES_MAX, self.bytes_max
         )
 
@@ -161,18 +164,20 @@ class Compaction:
     @property
     def is_overdue(self) -> bool:
         """Whether the log has become too large for a snapshot to be put off."""
-        overhead = (self._index - self.snapshot_index) * ENTRY_OVERHEAD_BYTES
-        return self._bytes + overhead >= limits.LOG_REPLAYED_BYTES
+        overhead = (self._applied_index - self.snapshot_index) * ENTRY_OVERHEAD_BYTES
+        return self._log_bytes + overhead >= limits.LOG_REPLAYED_BYTES
 
     @property
     def leaves_much(self) -> bool:
         """Whether a restart would replay enough log to justify a snapshot once writes end."""
-        return self.incremental and (self.work_seconds > LEFT_SECONDS or self._bytes > LEFT_BYTES)
+        return self.incremental and (
+            self.work_seconds > LEFT_SECONDS or self._log_bytes > LEFT_BYTES
+        )
 
     @property
     def halfway(self) -> int:
         """The index halfway between the newest snapshot and the last applied entry."""
-        return (self.snapshot_index + self._index) // 2
+        return (self.snapshot_index + self._applied_index) // 2
 
     def lacks(self, index: int) -> bool:
         """Whether no snapshot covers the log up to ``index``."""
@@ -181,7 +186,7 @@ class Compaction:
     def begin(self) -> None:
         """Reset the counts, because a snapshot is being written."""
         self.is_in_burst |= self.work_seconds >= REPLAY_SECONDS
-        self._bytes = 0
+        self._log_bytes = 0
         self._loaded_bytes = 0
         self.work_seconds = 0.0
         self._due = self._threshold
@@ -190,9 +195,9 @@ class Compaction:
         """Record a snapshot of ``index`` that was saved, or came from the leader."""
         self._snapshot_bytes = size
         self.snapshot_index = max(self.snapshot_index, index)
-        if index > self._index:
-            self._index = index
-            self._bytes = 0
+        if index > self._applied_index:
+            self._applied_index = index
+            self._log_bytes = 0
             self._loaded_bytes = 0
             self.work_seconds = 0.0
             self._runs.clear()
@@ -228,12 +233,14 @@ class Compaction:
             first_kept = min(first_kept, max(sending + 1, self._first_within(sent_bytes)))
         # Also keep what the archive lacks. If that is too much, note the gap instead.
         if archived and archived != self.unarchived:
-            fitting = max(self._fitting, self._first_within(limits.LOG_UNARCHIVED_BYTES_MAX))
-            self._fitting = fitting
-            if max(archived, fetched) + 1 < min(first_kept, fitting):
+            first_archivable = max(
+                self._first_archivable, self._first_within(limits.LOG_UNARCHIVED_BYTES_MAX)
+            )
+            self._first_archivable = first_archivable
+            if max(archived, fetched) + 1 < min(first_kept, first_archivable):
                 self.unarchived = archived
             else:
-                first_kept = min(first_kept, max(archived + 1, fitting))
+                first_kept = min(first_kept, max(archived + 1, first_archivable))
         first_kept = max(1, min(first_kept, index + 1))
         while self._runs and self._runs[0][0] < first_kept:
             self._runs.popleft()
@@ -242,8 +249,8 @@ class Compaction:
     def _first_within(self, size_max: int) -> int:
         """The first index from which the log, as far as it is tracked, fits in ``size_max``."""
         size = 0
-        for last, run_bytes in reversed(self._runs):
-            size += run_bytes
+        for last_index, batch_bytes in reversed(self._runs):
+            size += batch_bytes
             if size > size_max:
-                return last + 1
+                return last_index + 1
         return 0

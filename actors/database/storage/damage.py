@@ -2,6 +2,10 @@
 
 Blocks never change. So a good copy stays in memory, where it answers the reads of the damaged
 place, until the next checkpoint has written it to a new file.
+
+A damaged block is first in ``Damage.missing``. If its repair fails, it is also in ``lost``. Once
+there is a good copy, ``mend`` moves it to ``copies``. The ``Keeper`` decides what happens to a read
+meanwhile.
 """
 
 from collections.abc import Callable

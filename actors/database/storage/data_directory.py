@@ -62,7 +62,7 @@ _PID = "server.pid"
 _RESTART = "restart"
 _BEGAN_ALONE = "began-alone"
 # The files that a start may leave if it ends before it writes the identity.
-_PASSING = (_LOCK, _PID, _IDENTITY + ".tmp", "log")
+_FILES_BEFORE_IDENTITY = (_LOCK, _PID, _IDENTITY + ".tmp", "log")
 
 _Positive = Annotated[int, Meta(ge=1)]
 _ClusterId = Annotated[str, Meta(pattern=rf"^[0-9a-f]{{{CLUSTER_DIGITS}}}\Z")]
@@ -103,7 +103,7 @@ class DataDirectory:
     def __init__(self, disk: FileDisk, lock: int, identity: ServerIdentity) -> None:
         self.disk = disk
         self._lock = lock
-        self._writing = threading.Lock()  # the state machine and the server loop both write
+        self._identity_mutex = threading.Lock()  # the state machine and the server loop both write
         self.identity = identity
 
     @property
@@ -125,7 +125,7 @@ class DataDirectory:
                 f"{path} is not a directory. Name another --durability_directory."
             )
         with _refused_if_unusable(path):
-            names = set(own_names(path)).difference(_PASSING)
+            names = set(own_names(path)).difference(_FILES_BEFORE_IDENTITY)
         if not names:
             return None
         if _IDENTITY not in names:
@@ -182,12 +182,12 @@ class DataDirectory:
                     remove_leftovers(root)
             if stored_identity is not None and durable:
                 _sync_found_files(root)
-            before = stored_identity or ServerIdentity(FORMAT_VERSION, server_id, "", 0)
+            previous = stored_identity or ServerIdentity(FORMAT_VERSION, server_id, "", 0)
             identity = replace(
-                before,
+                previous,
                 format=FORMAT_VERSION,
-                incarnation=before.incarnation + 1,
-                directory=before.directory or secrets.token_hex(DIRECTORY_DIGITS // 2),
+                incarnation=previous.incarnation + 1,
+                directory=previous.directory or secrets.token_hex(DIRECTORY_DIGITS // 2),
             )
             directory = DataDirectory(FileDisk(root, durable=durable), lock, identity)
             directory._write()
@@ -202,12 +202,12 @@ class DataDirectory:
         """Remember the cluster this directory belongs to (once)."""
         assert self.identity.cluster_id in ("", cluster_id)
         if self.identity.cluster_id != cluster_id:
-            self._change(cluster_id=cluster_id)
+            self._change_identity(cluster_id=cluster_id)
 
     def remember_recoveries(self, recovered_from: tuple[str, ...]) -> None:
         """Durably record the cluster's earlier ids, which a server that joins hears from peers."""
         if recovered_from != self.identity.recovered_from:
-            self._change(recovered_from=recovered_from)
+            self._change_identity(recovered_from=recovered_from)
 
     def ids_before_recoveries(self) -> tuple[str, ...]:
         """The ids in the identities that recoveries have set aside, back to the last copy.
@@ -228,16 +228,16 @@ class DataDirectory:
         """
         known = self.identity.peers
         assert known.get(server_id, directory) == directory
-        self._change(peers={**known, server_id: directory})
+        self._change_identity(peers={**known, server_id: directory})
 
     def mark_removed(self) -> None:
         """Durably record that this server was removed from its cluster."""
         if not self.identity.removed:
-            self._change(removed=True)
+            self._change_identity(removed=True)
 
     def set_witness(self, witness: bool) -> None:
         """Durably record whether this server is a witness from its next start on."""
-        self._change(witness=witness)
+        self._change_identity(witness=witness)
 
     def note_restart(self, reason: str) -> None:
         """Record why this process ends on purpose, for ``restart_reason`` to read."""
@@ -247,10 +247,10 @@ class DataDirectory:
     def restart_reason(path: Path, incarnation: int) -> str:
         """Why an incarnation of a server ended on purpose; empty if it crashed."""
         try:
-            noted, _, reason = (path / _RESTART).read_text("utf-8").partition(" ")
+            noted_incarnation, _, reason = (path / _RESTART).read_text("utf-8").partition(" ")
         except OSError, ValueError:
             return ""
-        return reason.strip() if noted == str(incarnation) else ""
+        return reason.strip() if noted_incarnation == str(incarnation) else ""
 
     def bytes_on_disk(self) -> int:
         return self.disk.root.used_bytes()
@@ -289,8 +289,8 @@ class DataDirectory:
         os.close(self._lock)
         self.disk.root.close()
 
-    def _change(self, **fields: Any) -> None:
-        with self._writing:
+    def _change_identity(self, **fields: Any) -> None:
+        with self._identity_mutex:
             self.identity = replace(self.identity, **fields)
             self._write()
 

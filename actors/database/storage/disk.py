@@ -198,8 +198,8 @@ class _Mapping:
         # Do not close the file at exit, because exit handlers may still read it.
         weakref.finalize(self, os.close, descriptor).atexit = False
         size = os.fstat(descriptor).st_size  # an empty file cannot be mapped
-        kind = _LargeMap if size >= LARGE_MAP_BYTES else mmap.mmap
-        mapping = kind(descriptor, 0, access=mmap.ACCESS_READ) if size else b""
+        map_class = _LargeMap if size >= LARGE_MAP_BYTES else mmap.mmap
+        mapping = map_class(descriptor, 0, access=mmap.ACCESS_READ) if size else b""
         self.view = memoryview(mapping)
 
     def read(self, offset: int, size: int) -> bytes:
@@ -219,7 +219,7 @@ def release_pages(file: MappedFile) -> None:
             mapping.madvise(mmap.MADV_DONTNEED)
 
 
-def _take_alone(descriptor: int, path: str) -> bool:
+def _lock_exclusively(descriptor: int, path: str) -> bool:
     """Whether the file has one link, and no process has it locked under another name."""
     return os.fstat(descriptor).st_nlink == 1 and exclude_other_names(descriptor, path)
 
@@ -317,12 +317,12 @@ class FileDisk:
 
     def is_shared(self, path: str) -> bool:
         with suppress(OSError), self.root.open(path, "r+b") as file:
-            return not _take_alone(file.fileno(), path)
+            return not _lock_exclusively(file.fileno(), path)
         return False
 
     def punch(self, path: str, holes: Sequence[range], end: bytes) -> bool:
         with suppress(OSError), self.root.open(path, "r+b") as file:
-            if _take_alone(file.fileno(), path):
+            if _lock_exclusively(file.fileno(), path):
                 durable = _DiskFile(file.fileno(), 0, self)
                 file.seek(-len(end), os.SEEK_END)
                 file.write(end)

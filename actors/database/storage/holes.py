@@ -5,6 +5,12 @@ first *renumbers* the file: it gives it a second name by a hard link, and lists 
 under that. To their users, the live blocks appear to have moved to a new file. Nobody can reach the
 other blocks through the new name. They are removed once the old name is gone, and nobody has the
 file open under it.
+
+For example, file 7 has the live blocks ``a`` and ``c``, and the dead block ``b``::
+
+  file 7            | a | b     | c |    old states of the graph may still read b
+  file 9, a link    | a | b     | c |    the new checkpoint lists a and c under this number
+  file 9, punched   | a | zeros | c |    after file 7 was removed and closed everywhere
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -59,7 +65,7 @@ def punch(disk: Disk, file: BlockFile) -> bool:
     if any(syndrome_of(file.read_bytes, file.size)):
         return False
     parity = Parity()
-    pieces = list(_pieces(file.unreachable))
+    pieces = list(_split_into_pieces(file.unreachable))
     try:
         parity.add(file.read_bytes(file.size, file.present_bytes - file.size))
         for piece in pieces:
@@ -71,12 +77,14 @@ def punch(disk: Disk, file: BlockFile) -> bool:
 
 def _are_zeros(file: BlockFile, spans: Sequence[range]) -> bool:
     try:
-        return all(file.read_bytes(p.start, len(p)) == bytes(len(p)) for p in _pieces(spans))
+        return all(
+            file.read_bytes(p.start, len(p)) == bytes(len(p)) for p in _split_into_pieces(spans)
+        )
     except OSError:
         return False
 
 
-def _pieces(spans: Sequence[range]) -> Iterator[range]:
+def _split_into_pieces(spans: Sequence[range]) -> Iterator[range]:
     """Split spans at multiples of ``_PIECE_BYTES``, since a divided page would stay allocated."""
     for span in spans:
         for start in range(span.start - span.start % _PIECE_BYTES, span.stop, _PIECE_BYTES):

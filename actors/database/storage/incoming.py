@@ -18,7 +18,7 @@ from rayft.actors.database.storage.snapshot_file import (
 )
 from rayft.graph.errors import CorruptionError
 
-_END = 2**63  # an offset past the end of any transfer
+_PAST_THE_END = 2**63  # an offset past the end of any transfer
 
 
 class Incoming:
@@ -45,7 +45,7 @@ class Incoming:
     def wanted(self) -> int:
         """The offset of the next byte that is needed, which may lie past the end."""
         if self._damage is not None:
-            return _END
+            return _PAST_THE_END
         if self._receiver is not None:
             return self._receiver.wanted
         return self._file.size() if self._is_image else len(self._beginning)
@@ -62,13 +62,13 @@ class Incoming:
             if self._is_image:
                 self._file.write(data)
             elif self._receiver is None:
-                self._begin(data)
+                self._take_first_bytes(data)
             if self._receiver is not None:
                 self._receiver.take(offset, data)
         except CorruptionError as error:
             self._damage = error
 
-    def _begin(self, data: bytes) -> None:
+    def _take_first_bytes(self, data: bytes) -> None:
         """Buffer the first bytes until they show the kind of snapshot, and prepare for the rest."""
         beginning = self._beginning
         beginning += data

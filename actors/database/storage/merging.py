@@ -48,10 +48,14 @@ def blocks_to_move(
         is_loading: whether a bulk load is under way.
     """
     small_bytes = max(SMALL_BYTES, sum(used.values()) // SMALL_DIVISOR)
-    by_use = sorted(used, key=used.__getitem__)
-    chosen = _small_files([number for number in by_use if used[number] < small_bytes], used)
+    emptiest_first = sorted(used, key=used.__getitem__)
+    chosen = _small_files_to_merge(
+        [number for number in emptiest_first if used[number] < small_bytes], used
+    )
     if not is_loading or sum(used.values()) < LIVE_FRACTION_MIN * sum([sizes[n] for n in used]):
-        chosen += [n for n in by_use if used[n] < LIVE_FRACTION_MIN * sizes[n] and n not in chosen]
+        chosen += [
+            n for n in emptiest_first if used[n] < LIVE_FRACTION_MIN * sizes[n] and n not in chosen
+        ]
     moved: list[Place] = []
     # Bound the work of one checkpoint. ``place[3]`` below is a block's size.
     budget_bytes = min(3 * small_bytes + written, room)
@@ -83,13 +87,13 @@ def files_to_empty(used: Mapping[int, int], wanted: Iterable[int], room: float) 
     return chosen
 
 
-def _small_files(small: list[int], used: Mapping[int, int]) -> list[int]:
+def _small_files_to_merge(small: list[int], used: Mapping[int, int]) -> list[int]:
     """Choose which ``small`` files to merge. They are in ascending order of ``used`` bytes."""
     if len(small) <= SMALL_FILES_MAX:
         return []
     count = len(small) - SMALL_FILES_MAX + 1
-    together = sum(used[number] for number in small[:count])
-    while count < len(small) and used[small[count]] <= 2 * together:
-        together += used[small[count]]
+    merged_bytes = sum(used[number] for number in small[:count])
+    while count < len(small) and used[small[count]] <= 2 * merged_bytes:
+        merged_bytes += used[small[count]]
         count += 1
     return small[:count]

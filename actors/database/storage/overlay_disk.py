@@ -53,19 +53,19 @@ class OverlayDisk(FileDisk):
         super().__init__(root, durable=False)
         self._changed: dict[str, _MemoryFile | None] = {}  # None: removed
 
-    def _find(self, path: str) -> _MemoryFile | None:
+    def _changed_file(self, path: str) -> _MemoryFile | None:
         """The in-memory version of a file; None if it is unchanged. Raises if it was removed."""
-        found = self._changed.get(path)
-        if found is None and path in self._changed:
+        file = self._changed.get(path)
+        if file is None and path in self._changed:
             raise FileNotFoundError(path)
-        return found
+        return file
 
-    def _copy(self, path: str) -> _MemoryFile:
+    def _copy_on_write(self, path: str) -> _MemoryFile:
         """The in-memory version of a file, which is created from the real one if necessary."""
-        if (found := self._changed.get(path)) is None:
+        if (file := self._changed.get(path)) is None:
             exists = path not in self._changed and self.root.exists(path)
-            found = self._changed[path] = _MemoryFile([super().read(path)] if exists else [])
-        return found
+            file = self._changed[path] = _MemoryFile([super().read(path)] if exists else [])
+        return file
 
     def make_directory(self, path: str) -> None:
         pass
@@ -75,22 +75,25 @@ class OverlayDisk(FileDisk):
         for path, file in list(self._changed.items()):
             folder, name = os.path.split(path)
             if folder == directory:
-                (names.discard if file is None else names.add)(name)
+                if file is None:
+                    names.discard(name)
+                else:
+                    names.add(name)
         return sorted(names)
 
     def read(self, path: str, offset: int = 0, size: int = -1) -> bytes:
-        found = self._find(path)
-        return super().read(path, offset, size) if found is None else found.read(offset, size)
+        file = self._changed_file(path)
+        return super().read(path, offset, size) if file is None else file.read(offset, size)
 
     def size(self, path: str) -> int:
-        found = self._find(path)
-        return super().size(path) if found is None else found.size()
+        file = self._changed_file(path)
+        return super().size(path) if file is None else file.size()
 
     def map(self, path: str) -> MappedFile:
-        return self._find(path) or super().map(path)
+        return self._changed_file(path) or super().map(path)
 
     def append(self, path: str) -> AppendFile:
-        return self._copy(path)
+        return self._copy_on_write(path)
 
     def frees_holes(self, path: str) -> bool:
         return False
@@ -99,7 +102,8 @@ class OverlayDisk(FileDisk):
         return False
 
     def rename(self, source: str, target: str) -> None:
-        self._changed[target], self._changed[source] = self._copy(source), None
+        self._changed[target] = self._copy_on_write(source)
+        self._changed[source] = None
 
     def remove(self, path: str) -> None:
         self._changed[path] = None

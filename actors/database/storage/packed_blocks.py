@@ -19,7 +19,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import write_root
 
 _HEAD = struct.Struct(f"<{NAME_BYTES}sII")
-_LEVEL = 1
+_COMPRESSION_LEVEL = 1
 
 
 class PackedBlock(NamedTuple):
@@ -31,7 +31,7 @@ class PackedBlock(NamedTuple):
 
     @classmethod
     def of(cls, name: bytes, data: bytes) -> PackedBlock:
-        frame = zstandard.ZstdCompressor(level=_LEVEL).compress(data)
+        frame = zstandard.ZstdCompressor(level=_COMPRESSION_LEVEL).compress(data)
         return cls(name, len(data), _HEAD.pack(name, len(data), len(frame)) + frame)
 
     def unpack(self) -> bytes:
@@ -89,27 +89,27 @@ class BlockPacker:
 
     def __init__(self, known: set[bytes]) -> None:
         self._known = known
-        self._used: dict[bytes, None] = {}
+        self._used_names: dict[bytes, None] = {}
         self._ready: list[PackedBlock] = []
         self.names: list[bytes] = []  # the names of all blocks of the last root, the top one last
 
     def pack(self, root: Root) -> Iterator[PackedBlock]:
         """Yield the new blocks of ``root``, which must not change meanwhile; then set ``names``."""
-        self._used = {}
+        self._used_names = {}
         for _ in write_root(root, self):
-            yield from self._take()
-        yield from self._take()
-        # ``_used`` may also name old blocks whose bytes the root no longer had, so that it wrote
-        # new blocks in their place. Leave those names out.
-        self.names = [name for name in self._used if name in self._known]
+            yield from self._take_ready()
+        yield from self._take_ready()
+        # ``_used_names`` may also name old blocks whose bytes the root no longer had, so that it
+        # wrote new blocks in their place. Leave those names out.
+        self.names = [name for name in self._used_names if name in self._known]
 
-    def _take(self) -> list[PackedBlock]:
+    def _take_ready(self) -> list[PackedBlock]:
         ready = self._ready
         self._ready = []
         return ready
 
     def keep(self, name: bytes) -> bool:
-        self._used[name] = None
+        self._used_names[name] = None
         return name in self._known
 
     def put(self, name: bytes, data: bytes) -> None:

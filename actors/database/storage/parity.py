@@ -6,6 +6,14 @@ the *syndrome*: the bits that have changed, but not the stripe that they are in.
 trying, since a block's name is its checksum.
 
 A *stripe* is ``STRIPE_BYTES`` consecutive bytes of the file.
+
+For example, with stripes of four bits::
+
+  written   1100 1010   parity   0110
+  now       1100 1000   syndrome 0010
+
+XORing the syndrome into the first stripe gives a wrong checksum. In the second, it restores the
+block.
 """
 
 from collections.abc import Callable
@@ -41,11 +49,11 @@ class Parity:
         start = offset % STRIPE_BYTES
         added = np.frombuffer(data, np.uint8)
         # The data is a part up to the next stripe boundary, whole stripes, and a remainder.
-        first = min(STRIPE_BYTES - start, len(data))
-        last = len(data) - (len(data) - first) % STRIPE_BYTES
-        self._stripe[start : start + first] ^= added[:first]
-        self._stripe ^= np.bitwise_xor.reduce(added[first:last].reshape(-1, STRIPE_BYTES))
-        self._stripe[: len(data) - last] ^= added[last:]
+        head_end = min(STRIPE_BYTES - start, len(data))
+        tail_start = len(data) - (len(data) - head_end) % STRIPE_BYTES
+        self._stripe[start : start + head_end] ^= added[:head_end]
+        self._stripe ^= np.bitwise_xor.reduce(added[head_end:tail_start].reshape(-1, STRIPE_BYTES))
+        self._stripe[: len(data) - tail_start] ^= added[tail_start:]
 
     def encode(self) -> bytes:
         return self._stripe[: self._size].tobytes()
@@ -81,19 +89,19 @@ def corrected(name: bytes, offset: int, data: bytes, syndrome: bytes) -> bytes |
     if len(data) > _BLOCK_BYTES_MAX:
         return None
     # The syndrome is doubled, so that a slice may wrap around the end of a stripe.
-    changed = np.frombuffer(syndrome * 2, np.uint8)
+    flipped_bits = np.frombuffer(syndrome * 2, np.uint8)
     end = offset + len(data)
     # Assume in turn that the damage begins at each page, undo it there, and test the checksum.
     for page in range(offset - offset % _PAGE_BYTES, end, _PAGE_BYTES):
         first = max(page, offset)
-        at = max(page, offset) % STRIPE_BYTES
-        if not changed[at : at + page + _PAGE_BYTES - first].any():
+        stripe_offset = max(page, offset) % STRIPE_BYTES
+        if not flipped_bits[stripe_offset : stripe_offset + page + _PAGE_BYTES - first].any():
             continue
         # Also try a single page, in case the file has other damage, too.
         for width in (STRIPE_BYTES, _PAGE_BYTES):
             block = np.frombuffer(data, np.uint8).copy()
             size = min(page + width, end) - first
-            block[first - offset :][:size] ^= changed[at : at + size]
-            if block_name(found := block.tobytes()) == name:
-                return found
+            block[first - offset :][:size] ^= flipped_bits[stripe_offset : stripe_offset + size]
+            if block_name(candidate := block.tobytes()) == name:
+                return candidate
     return None

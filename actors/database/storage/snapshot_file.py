@@ -30,21 +30,21 @@ SECTION_BYTES_MAX = 16 * 2**20
 HEAD_BYTES_MAX = 64 * 2**20
 
 _MAGIC_BYTES = 8
-_SECTION = struct.Struct("<II")
+_LENGTH_AND_CRC = struct.Struct("<II")
 
 
 def file_pieces(magic: bytes, head: Mapping[str, Any], stream: Iterable[bytes]) -> Iterator[bytes]:
     """Yield a file's header, and then its sections of up to ``SECTION_BYTES_MAX`` data bytes."""
-    text = json.dumps(head).encode()
-    assert len(magic) == _MAGIC_BYTES and len(text) <= HEAD_BYTES_MAX
-    yield magic + _SECTION.pack(len(text), crc32(text)) + text
-    total = 0
+    head_json = json.dumps(head).encode()
+    assert len(magic) == _MAGIC_BYTES and len(head_json) <= HEAD_BYTES_MAX
+    yield magic + _LENGTH_AND_CRC.pack(len(head_json), crc32(head_json)) + head_json
+    stream_crc = 0
     for part in stream:
         for start in range(0, len(part), SECTION_BYTES_MAX):
             piece = part[start : start + SECTION_BYTES_MAX]
-            total = crc32(piece, total)
-            yield _SECTION.pack(len(piece), crc32(piece)) + piece
-    yield _SECTION.pack(0, total)
+            stream_crc = crc32(piece, stream_crc)
+            yield _LENGTH_AND_CRC.pack(len(piece), crc32(piece)) + piece
+    yield _LENGTH_AND_CRC.pack(0, stream_crc)
 
 
 class FileReader:
@@ -62,49 +62,50 @@ class FileReader:
         self._read = read
         self._size = size
         self._magic = magic
-        self._stream_at = 0
+        self._stream_offset = 0
 
     def head(self) -> dict[str, Any]:
         """Read the file's head. It must be called before ``stream``."""
-        start = _MAGIC_BYTES + _SECTION.size
-        begin = self._read(0, start)
-        if len(begin) < start or not begin.startswith(self._magic):
+        head_offset = _MAGIC_BYTES + _LENGTH_AND_CRC.size
+        prefix = self._read(0, head_offset)
+        if len(prefix) < head_offset or not prefix.startswith(self._magic):
             raise CorruptionError("it does not have the header of this kind of file")
-        length, crc = _SECTION.unpack_from(begin, _MAGIC_BYTES)
-        text = self._read(start, min(length, HEAD_BYTES_MAX))
-        if len(text) < length or crc32(text) != crc:
+        length, crc = _LENGTH_AND_CRC.unpack_from(prefix, _MAGIC_BYTES)
+        head_json = self._read(head_offset, min(length, HEAD_BYTES_MAX))
+        if len(head_json) < length or crc32(head_json) != crc:
             raise CorruptionError("its header has a wrong checksum")
         try:
-            fields = json.loads(text)
+            fields = json.loads(head_json)
         except ValueError as error:
             raise CorruptionError("its header cannot be read") from error
         if not isinstance(fields, dict):
             raise CorruptionError("its header cannot be read")
-        self._stream_at = start + length
+        self._stream_offset = head_offset + length
         return fields
 
     def stream(self) -> Iterator[bytes]:
         """Yield the file's stream, and raise an error at the first checksum that fails."""
-        assert self._stream_at, "the head comes first"
-        offset = self._stream_at
-        total = 0
+        assert self._stream_offset, "the head comes first"
+        offset = self._stream_offset
+        stream_crc = 0
         while True:
-            head = self._read(offset, _SECTION.size)
-            if len(head) < _SECTION.size:
+            section_head = self._read(offset, _LENGTH_AND_CRC.size)
+            if len(section_head) < _LENGTH_AND_CRC.size:
                 raise CorruptionError("it ends too early")
-            length, crc = _SECTION.unpack(head)
-            offset += _SECTION.size
+            length, crc = _LENGTH_AND_CRC.unpack(section_head)
+            offset += _LENGTH_AND_CRC.size
             if length == 0:
-                if crc != total:
+                if crc != stream_crc:
                     raise CorruptionError("its checksum does not match")
-                if self._read(offset, 1) if self._size is None else self._size != offset:
+                has_more = self._read(offset, 1) if self._size is None else self._size != offset
+                if has_more:
                     raise CorruptionError("it has trailing bytes")
                 return
             data = self._read(offset, min(length, SECTION_BYTES_MAX))
             offset += length
             if len(data) < length or crc32(data) != crc:
                 raise CorruptionError(f"the section before byte {offset} has a wrong checksum")
-            total = crc32(data, total)
+            stream_crc = crc32(data, stream_crc)
             yield data
 
 
@@ -113,16 +114,16 @@ def read_parts(parts: Sequence[bytes | memoryview]) -> tuple[Callable[[int, int]
     starts = list(accumulate(map(len, parts), initial=0))
 
     def read(offset: int, size: int) -> bytes:
-        found: list[bytes | memoryview] = []
+        pieces: list[bytes | memoryview] = []
         number = bisect_right(starts, offset) - 1
         while size > 0 and number < len(parts):
             start = offset - starts[number]
             piece = parts[number][start : start + size]
-            found.append(piece)
+            pieces.append(piece)
             offset += len(piece)
             size -= len(piece)
             number += 1
-        return b"".join(found)
+        return b"".join(pieces)
 
     return read, starts[-1]
 
@@ -138,9 +139,9 @@ def typed_head[T](reader: FileReader, kind: type[T], version: int) -> T:
             f"it has format {head.get('format')}, this version reads format {version}: "
             "use the version that wrote it"
         )
-    kinds = {field.name: field.type for field in fields(kind)}  # type: ignore[arg-type]
-    if head.keys() != kinds.keys() or not all(
-        type(value) is kinds[name] for name, value in head.items()
+    field_types = {field.name: field.type for field in fields(kind)}  # type: ignore[arg-type]
+    if head.keys() != field_types.keys() or not all(
+        type(value) is field_types[name] for name, value in head.items()
     ):
         raise CorruptionError("its header does not have the expected fields")
     return kind(**head)

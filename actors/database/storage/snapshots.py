@@ -12,6 +12,13 @@ written to ``incoming.part`` as its chunks arrive, checked, and renamed in the s
 Format 1 had no membership in its meta data, format 2 no functions, and format 3 neither users nor
 the format of the log, and format 4 no name of the database; they are still read. Only checkpoints
 are written.
+
+For example, the directory may hold::
+
+  0000000000004200-00000003.snapshot         the manifest as of index 4200, in term 3
+  0000000000004200-00000003.snapshot.spare   a second copy of it (``spares.py``)
+  000000000007.blocks                        blocks that an earlier checkpoint wrote
+  000000000009.blocks                        this checkpoint's new blocks
 """
 
 import threading
@@ -80,15 +87,15 @@ class SnapshotMeta:
 
     def fields(self) -> dict[str, Any]:
         """The metadata as the head of a snapshot file."""
-        found = {entry.name: getattr(self, entry.name) for entry in fields(self)}
+        head = {entry.name: getattr(self, entry.name) for entry in fields(self)}
         for name in ("users", "databases", "roles"):
-            if not found[name]:
-                del found[name]
+            if not head[name]:
+                del head[name]
         if not any(self.archived):
-            found.pop("archived", None)
+            head.pop("archived", None)
         if self.language == 5:
-            found.pop("language", None)
-        return found
+            head.pop("language", None)
+        return head
 
     def decoded_membership(self) -> Membership | None:
         """Decode the snapshot's membership. Raises ``ValueError`` if it is damaged or too new."""
@@ -222,7 +229,7 @@ class SnapshotStore:
 
     def save(self, meta: SnapshotMeta, stream: Iterable[bytes]) -> str:
         """Write a snapshot's file durably, remove the older ones, and return its name."""
-        name = _name(meta.index, meta.term)
+        name = _snapshot_name(meta.index, meta.term)
         temporary = self._path(name + ".tmp")
         self.disk.remove(temporary)
         with closing(self.disk.append(temporary)) as file:
@@ -265,7 +272,7 @@ class SnapshotStore:
     def load(self, name: str) -> tuple[SnapshotMeta, Iterator[bytes]]:
         """Open a snapshot's file; return its head, and a stream that is checked as it is read."""
         meta, reader = self._open(self._path(name))
-        return meta, _checked(self._path(name), reader)
+        return meta, _verified_stream(self._path(name), reader)
 
     def _checkpoint(self, name: str) -> Checkpoint | None:
         """The checkpoint with that name, whose files are then open; None if it is an image."""
@@ -279,7 +286,7 @@ class SnapshotStore:
                         manifest = CheckpointManifest.decode(b"".join(stream))
                         checkpoint = self.blocks.open(manifest, may_lack=may_lack)
                 except CorruptionError as error:
-                    raise _damaged(self._path(name), error) from error
+                    raise _damage_error(self._path(name), error) from error
                 self._checkpoints[name] = checkpoint
             return self._checkpoints[name]
 
@@ -292,8 +299,9 @@ class SnapshotStore:
         """
         with self._lock:
             names = self.names()
-            wanted = _name(index, term)
-            name = wanted if wanted in names else names[-1] if names else None
+            wanted = _snapshot_name(index, term)
+            newest = names[-1] if names else None
+            name = wanted if wanted in names else newest
             self._leases.pop(peer, None)
             if name is not None:
                 self._leases[peer] = (name, self._clock() + limits.SNAPSHOT_LEASE_SECONDS)
@@ -307,9 +315,9 @@ class SnapshotStore:
         if self.blocks.damage.keeper.holds_log() and not self.blocks.frees_space:
             return 0
         with self._lock:
-            return min((mark_of(name)[0] for name in self._lent()), default=None)
+            return min((mark_of(name)[0] for name in self._lent_names()), default=None)
 
-    def _lent(self) -> set[str]:
+    def _lent_names(self) -> set[str]:
         """The names of the newest ``_LENT_MAX`` snapshots that are being sent to peers."""
         now = self._clock()
         self._leases = {p: lease for p, lease in self._leases.items() if lease[1] >= now}
@@ -386,22 +394,22 @@ class SnapshotStore:
         try:
             incoming.finish()
         except CorruptionError as error:
-            raise _damaged(incoming.path, error) from error
+            raise _damage_error(incoming.path, error) from error
         meta, reader = self._open(incoming.path)
-        for _ in _checked(incoming.path, reader):
+        for _ in _verified_stream(incoming.path, reader):
             pass
-        name = _name(meta.index, meta.term)
+        name = _snapshot_name(meta.index, meta.term)
         with self._lock:
             self.disk.rename(incoming.path, f"{directory}/{name}")
             if directory == self.directory:
-                self._forget(name)
+                self._drop_cached(name)
         return name
 
     def adopt(self, path: str, name: str) -> None:
         """Make a file that was received elsewhere on the disk the newest snapshot."""
         with self._lock:
             self.disk.rename(path, self._path(name))
-            self._forget(name)
+            self._drop_cached(name)
         if (checkpoint := self._checkpoint(name)) is not None:
             self.blocks.build_on(name, checkpoint)
         self.remove_older(name)
@@ -412,7 +420,7 @@ class SnapshotStore:
         """Remove a snapshot that cannot be used."""
         with self._lock:
             self.disk.remove(self._path(name))
-            self._forget(name)
+            self._drop_cached(name)
         self.blocks.forget(name)
 
     def remove_older(self, name: str) -> None:
@@ -426,16 +434,16 @@ class SnapshotStore:
         self.disk.make_directory(folder)
         for name in self.disk.names(self.directory):
             self.disk.rename(self._path(name), f"{folder}/{name}")
-            self._forget(name)
+            self._drop_cached(name)
             self.blocks.forget(name)
 
     def _remove_older_files(self, name: str) -> None:
         with self._lock:
-            kept = self._lent()
+            kept = self._lent_names()
             for other in self.names():
                 if other < name and other not in kept:
                     self.disk.remove(self._path(other))
-                    self._forget(other)
+                    self._drop_cached(other)
 
     def remove_unused_blocks(self) -> None:
         """Remove the block files that no snapshot and no checkpoint under construction uses."""
@@ -444,13 +452,15 @@ class SnapshotStore:
             with self._lock:
                 names = self.names()
                 for name in self._checkpoints.keys() - names:
-                    self._forget(name)  # the snapshot was superseded while it was being written
+                    self._drop_cached(
+                        name
+                    )  # the snapshot was superseded while it was being written
                 return [found for name in names if (found := self._checkpoint(name))]
 
         with suppress(DirectoryRefused):  # nobody knows which files a damaged manifest needs
             self.blocks.remove_unused(stored)
 
-    def _forget(self, name: str) -> None:
+    def _drop_cached(self, name: str) -> None:
         self._checkpoints.pop(name, None)
         self._outgoing.pop(name, None)
 
@@ -465,7 +475,7 @@ class SnapshotStore:
         try:
             head = reader.head()
         except CorruptionError as error:
-            raise _damaged(path, error) from error
+            raise _damage_error(path, error) from error
         if not 1 <= head["format"] <= FORMAT_VERSION:
             raise DirectoryRefused(
                 f"{path} has format {head['format']}, this version reads formats up to "
@@ -474,14 +484,14 @@ class SnapshotStore:
         return SnapshotMeta(**head), reader
 
 
-def _checked(path: str, reader: FileReader) -> Iterator[bytes]:
+def _verified_stream(path: str, reader: FileReader) -> Iterator[bytes]:
     try:
         yield from reader.stream()
     except CorruptionError as error:
-        raise _damaged(path, error) from error
+        raise _damage_error(path, error) from error
 
 
-def _name(index: int, term: int) -> str:
+def _snapshot_name(index: int, term: int) -> str:
     return f"{index:016d}-{term:08d}.snapshot"
 
 
@@ -491,5 +501,5 @@ def mark_of(name: str) -> tuple[int, int]:
     return int(index), int(term)
 
 
-def _damaged(path: str, error: CorruptionError) -> DirectoryRefused:
+def _damage_error(path: str, error: CorruptionError) -> DirectoryRefused:
     return DirectoryRefused(f"the snapshot {path} is damaged: {error.message}. " + DAMAGED)

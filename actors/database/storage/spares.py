@@ -33,27 +33,29 @@ class Spares:
         self._directory = directory
         self._lock = threading.Lock()
         # The spare files of blocks that this process has already verified.
-        self._compared: set[str] = set()
+        self._verified_spares: set[str] = set()
 
     def renew(self, newest: Callable[[], tuple[str, Checkpoint]], room_bytes: int) -> None:
         """Copy the newest checkpoint's metadata to spare files, if they fit; remove old spares."""
         with self._lock:
             name, checkpoint = newest()
-            wanted = self._contents(name, checkpoint) if checkpoint.manifest.top else {}
-            for old in set(self._names()) - wanted.keys():
-                self._disk.remove(self._path(old))
-            self._compared &= wanted.keys() - {name}
-            for new in sorted(wanted.keys() - self._compared):
+            wanted = self._wanted_spares(name, checkpoint) if checkpoint.manifest.top else {}
+            for unwanted in set(self._spare_names()) - wanted.keys():
+                self._disk.remove(self._path(unwanted))
+            self._verified_spares &= wanted.keys() - {name}
+            for spare in sorted(wanted.keys() - self._verified_spares):
                 # If the original is unreadable, keep the old spare, which may be intact.
                 with suppress(CorruptionError, FileNotFoundError):
-                    parts = wanted[new]()
+                    parts = wanted[spare]()
                     room_bytes -= sum(map(len, parts))
-                    if parts != self._parts(new) and room_bytes >= 0:
-                        self._write(new, msgpack.encode(parts))
+                    if parts != self._read_parts(spare) and room_bytes >= 0:
+                        self._write(spare, msgpack.encode(parts))
                     if room_bytes >= 0:
-                        self._compared.add(new)
+                        self._verified_spares.add(spare)
 
-    def _contents(self, name: str, checkpoint: Checkpoint) -> dict[str, Callable[[], list[bytes]]]:
+    def _wanted_spares(
+        self, name: str, checkpoint: Checkpoint
+    ) -> dict[str, Callable[[], list[bytes]]]:
         """For each spare file that a checkpoint needs, a function that reads its contents."""
         catalog = checkpoint.catalog
         table = checkpoint.table
@@ -74,7 +76,7 @@ class Spares:
     def block(self, name: bytes) -> bytes | None:
         """A good copy of a block, if a spare file has one."""
         files = [name.hex(), *self._snapshot_names()]
-        parts = (part for file in files for part in self._parts(file))
+        parts = (part for file in files for part in self._read_parts(file))
         return next((part for part in parts if block_name(part) == name), None)
 
     def mend_snapshot(self, newest: str) -> None:
@@ -85,28 +87,28 @@ class Spares:
                 if name < newest or self._snapshot_file(name):
                     continue
             with suppress(CorruptionError):
-                data = verified(next(iter(self._parts(name)), b""))
+                data = verified(next(iter(self._read_parts(name)), b""))
                 self._disk.replace(f"{self._directory}/{name}", data)
                 log.critical("a damaged file was replaced by its spare", file=name)
 
     def _snapshot_file(self, name: str) -> bytes:
         return verified(self._disk.read(f"{self._directory}/{name}"))
 
-    def _names(self) -> list[str]:
+    def _spare_names(self) -> list[str]:
         names = self._disk.names(self._directory)
         return [name.removesuffix(SUFFIX) for name in names if name.endswith(SUFFIX)]
 
     def _snapshot_names(self) -> Iterator[str]:
-        return (name for name in self._names() if name.endswith(".snapshot"))
+        return (name for name in self._spare_names() if name.endswith(".snapshot"))
 
-    def _parts(self, name: str) -> list[bytes]:
+    def _read_parts(self, name: str) -> list[bytes]:
         try:
             return msgpack.decode(self._disk.read(self._path(name)), type=list[bytes])
         except OSError, DecodeError:
             return []
 
     def _write(self, name: str, data: bytes) -> None:
-        if name in self._names():
+        if name in self._spare_names():
             self._disk.remove(self._path(name))
         with closing(self._disk.append(self._path(name))) as file:
             file.write(data)

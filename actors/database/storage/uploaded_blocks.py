@@ -54,16 +54,17 @@ class UploadedBlocks:
         self.description = b""
         self.held_bytes = 0  # the size of the blocks in memory, before compression
         self._blocks: dict[bytes, Block] = {}
-        self._last = b""
+        self._last_name = b""
 
     @classmethod
     def stored(cls, top: bytes, source: BlockSource) -> UploadedBlocks:
         """Load the blocks that ``write`` has stored under ``top``. Raises ``CorruptionError``."""
-        found = cls()
+        uploaded = cls()
         directory = DirectoryReader(source, top)
-        found.description, found._last = directory.data(), directory.data()
-        found._blocks = {name: directory.block(name) for name in directory.leaves}
-        return found
+        uploaded.description = directory.data()
+        uploaded._last_name = directory.data()
+        uploaded._blocks = {name: directory.block(name) for name in directory.leaves}
+        return uploaded
 
     @property
     def names(self) -> Collection[bytes]:
@@ -71,7 +72,7 @@ class UploadedBlocks:
 
     def add(self, blocks: Iterable[PackedBlock]) -> None:
         for block in blocks:
-            self._last = block.name
+            self._last_name = block.name
             if block.name not in self._blocks:
                 self._blocks[block.name] = Block(block.name, _MemoryExtent(block))
                 self.held_bytes += block.size
@@ -82,13 +83,13 @@ class UploadedBlocks:
 
     def open(self, lend: Lender | None = None) -> Root:
         """Open the graph whose top block was added last. Raises ``CorruptionError``."""
-        return open_any_root(self._last, self, lend=lend)
+        return open_any_root(self._last_name, self, lend=lend)
 
     def fork(self) -> UploadedBlocks:
         """A copy that another thread may ``write`` while this one grows."""
         twin = UploadedBlocks()
         twin.description = self.description
-        twin._last = self._last
+        twin._last_name = self._last_name
         twin._blocks = self._blocks.copy()
         return twin
 
@@ -96,7 +97,7 @@ class UploadedBlocks:
         """Write the blocks that ``sink`` lacks; return the name of a block that lists all."""
         writer = DirectoryWriter()
         writer.data(self.description)
-        writer.data(self._last)
+        writer.data(self._last_name)
         for block in self._blocks.values():
             block.keep(sink)
             writer.leaves.append(block.name)

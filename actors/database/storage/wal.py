@@ -20,6 +20,14 @@ before the log does. After a compaction and at the close, it also learns where t
 
 A *torn* frame is one that a crash has left half written. The *floor* is where the log ended before
 it lost entries to damage.
+
+A typical use is::
+
+  wal = WriteAheadLog(disk)
+  recovered = wal.open()                 # the term, vote and entries that are on disk
+  wal.append(HardState(3, 1), entries)   # one frame
+  wal.sync()                             # only now may they be acknowledged
+  wal.compact(keep_from=4000)            # after a snapshot
 """
 
 from collections.abc import Sequence
@@ -57,7 +65,7 @@ APPEND_BYTES = 8 * 2**20
 # a second system call.
 _COPIED_BYTES_MAX = 2**20
 # Damaged segments are kept under this suffix, until the log has grown back to its former end.
-_SET_ASIDE = ".damaged"
+_DAMAGED_SUFFIX = ".damaged"
 _NO_SNAPSHOT = SnapshotMark(0, 0)
 _ENTRY_TYPE = int(RecordType.ENTRY)
 _COMMITTED_TYPE = int(RecordType.COMMITTED)
@@ -76,13 +84,16 @@ class WriteAheadLog:
         self._directory = directory
         self._segments: list[WalSegment] = []
         self._file: AppendFile | None = None
-        self._number = 0
-        self._unsynced = 0  # frames since the last sync
+        # The number of the last frame that was written.
+        self._frame_number = 0
+        self._unsynced_frames = 0  # frames since the last sync
         self._may_look_torn = False  # whether an unsynced frame could be mistaken for torn
-        self._crc = 0
+        self._crc = 0  # the last frame's checksum, which seeds that of the next
         self._hard_state = HardState(0, 0)
         self._committed = 0
-        self._committed_news = False  # whether the commit index has yet to be written to a frame
+        self._has_unwritten_commit = (
+            False  # whether the commit index has yet to be written to a frame
+        )
         # Where the log ended before it lost entries; cleared once the durable log is that long
         # again.
         self._floor = NO_END
@@ -100,12 +111,13 @@ class WriteAheadLog:
         """Make what was salvaged of a stored log durable, and get ready to append to it."""
         self._hard_state = recovered.hard_state
         self._floor = recovered.floor
-        self._committed, self._end = recovered.committed, stored.end or NO_END
-        self._number = stored.number
+        self._committed = recovered.committed
+        self._end = stored.end or NO_END
+        self._frame_number = stored.number
         self._crc = stored.crc
         self._spare = stored.spare
         if recovered.damage:
-            self._rewrite(stored.segments, recovered)
+            self._replace_damaged_segments(stored.segments, recovered)
         elif stored.segments:
             self._segments = stored.segments
             self._disk.replace(self._path(self._segments[-1]), stored.sound)
@@ -146,10 +158,12 @@ class WriteAheadLog:
         entries = recovered.entries
         if not entries:
             return
-        place = snapshot.index - entries[0].index
-        # No reset is needed if the log starts right after the snapshot (``place`` is -1), or
+        position = snapshot.index - entries[0].index
+        # No reset is needed if the log starts right after the snapshot (``position`` is -1), or
         # contains the snapshot's last entry.
-        if place == -1 or (0 <= place < len(entries) and entries[place].term == snapshot.term):
+        if position == -1 or (
+            0 <= position < len(entries) and entries[position].term == snapshot.term
+        ):
             return
         self.append(None, (), snapshot)
         self.sync()
@@ -161,8 +175,8 @@ class WriteAheadLog:
         """
         if index > self._committed:
             self._committed = index
-            self._committed_news = True
-        return self._committed_news
+            self._has_unwritten_commit = True
+        return self._has_unwritten_commit
 
     def append(
         self,
@@ -177,16 +191,16 @@ class WriteAheadLog:
         So a crash may leave only a prefix of a large append, as with several small ones.
         """
         parts: list[bytes] = []
-        if self._committed_news:
+        if self._has_unwritten_commit:
             parts.append(RECORD.pack(_COMMITTED_TYPE, INDEX.size) + INDEX.pack(self._committed))
-            self._committed_news = False
+            self._has_unwritten_commit = False
         if reset is not None:
             parts.append(pair_record(RecordType.RESET, reset))
             self._end = LogEnd(reset.term, reset.index)
         if hard_state is not None:
             self._hard_state = hard_state
             self._write_spare()
-            parts.append(self._promises())
+            parts.append(self._term_and_vote_records())
         size = 0
         for entry in entries:
             if size >= APPEND_BYTES:
@@ -206,7 +220,7 @@ class WriteAheadLog:
         """Make every frame so far durable; begin a new segment if this one is full."""
         assert self._file is not None
         self._file.sync()
-        self._unsynced = 0
+        self._unsynced_frames = 0
         if self._may_look_torn:
             self._write_frame(b"")
             self._file.sync()
@@ -226,7 +240,7 @@ class WriteAheadLog:
             self._disk.remove(self._path(self._segments.pop(0)))
         if self._floor == NO_END:
             for name in self._disk.names(self._directory):
-                if name.endswith(_SET_ASIDE):
+                if name.endswith(_DAMAGED_SUFFIX):
                     self._disk.remove(f"{self._directory}/{name}")
         self._write_spare()
 
@@ -244,7 +258,7 @@ class WriteAheadLog:
     def _path(self, segment: WalSegment) -> str:
         return f"{self._directory}/{segment_name(segment.first)}"
 
-    def _promises(self) -> bytes:
+    def _term_and_vote_records(self) -> bytes:
         """Encode the term and vote, and the log's former end while lost entries are missing."""
         floor = pair_record(RecordType.FLOOR, self._floor) if self._floor != NO_END else b""
         return pair_record(RecordType.HARD_STATE, self._hard_state) + floor
@@ -253,10 +267,10 @@ class WriteAheadLog:
         """Append one frame with the next number and the chained checksum. It is not synced."""
         assert self._file is not None
         assert len(body) <= FRAME_BYTES_MAX
-        self._number += 1
+        self._frame_number += 1
         self._crc = crc32(body, self._crc)
-        header = Header(len(body), self._number, self._unsynced, self._crc).encode()
-        self._unsynced += 1
+        header = Header(len(body), self._frame_number, self._unsynced_frames, self._crc).encode()
+        self._unsynced_frames += 1
         for piece in (header + body,) if len(body) < _COPIED_BYTES_MAX else (header, body):
             self._file.write(piece)
         self._may_look_torn = self._may_look_torn or may_look_torn(body, self._file.size())
@@ -264,7 +278,7 @@ class WriteAheadLog:
     def _note_synced(self) -> None:
         """Record that the log is durable up to its present end."""
         assert self._file is not None
-        self._unsynced = 0
+        self._unsynced_frames = 0
         self._may_look_torn = False
         self._synced = WalPosition(self._segments[-1].first, self._file.size()), self._end
         if self._end >= self._floor:
@@ -281,7 +295,7 @@ class WriteAheadLog:
         if self._file is not None:
             self._file.sync()
             self._file.close()
-        self._segments.append(WalSegment(self._number + 1))
+        self._segments.append(WalSegment(self._frame_number + 1))
         self._reopen_segment()
 
     def _reopen_segment(self) -> None:
@@ -289,27 +303,31 @@ class WriteAheadLog:
         # The segment is new, or a crash came before its first frame was durable.
         if not self._file.size():
             # The checksum chain restarts, so that a segment can be read alone.
-            self._crc = self._unsynced = 0
-            self._write_frame(self._promises())
+            self._crc = self._unsynced_frames = 0
+            self._write_frame(self._term_and_vote_records())
             self._file.sync()
             self._note_synced()
 
-    def _rewrite(self, old: Sequence[WalSegment], recovered: Recovered) -> None:
+    def _replace_damaged_segments(
+        self, old_segments: Sequence[WalSegment], recovered: Recovered
+    ) -> None:
         """Replace all segments by one with the recovered entries, atomically renamed into place.
 
         If a crash leaves the old segments, the new one is read last, and its reset record voids
         them.
         """
-        named = [segment.first for segment in old] + [self._spare.synced[0] if self._spare else 0]
-        self._number = max(self._number, *named) + 1
+        used_numbers = [segment.first for segment in old_segments] + [
+            self._spare.synced[0] if self._spare else 0
+        ]
+        self._frame_number = max(self._frame_number, *used_numbers) + 1
         self._crc = 0
-        self._segments = [WalSegment(self._number + 1)]
+        self._segments = [WalSegment(self._frame_number + 1)]
         path = self._path(self._segments[0])
         temporary = f"{self._directory}/repaired.tmp"
         self._disk.remove(temporary)
         self._file = self._disk.append(temporary)
-        self._write_frame(self._promises())
-        self._committed_news = self._committed > 0
+        self._write_frame(self._term_and_vote_records())
+        self._has_unwritten_commit = self._committed > 0
         self.append(None, recovered.entries, _NO_SNAPSHOT)
         self._file.sync()
         self._file.close()
@@ -317,8 +335,8 @@ class WriteAheadLog:
         self._reopen_segment()
         self._note_synced()
         self._write_spare()
-        for name in map(self._path, old):
+        for name in map(self._path, old_segments):
             if recovered.has_lost_entries:
-                self._disk.rename(name, name + _SET_ASIDE)
+                self._disk.rename(name, name + _DAMAGED_SUFFIX)
             else:
                 self._disk.remove(name)

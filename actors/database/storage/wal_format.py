@@ -18,6 +18,12 @@ type u8, length u32, payload.
   (term, vote) until the log has reached that far again.
 
 The *spare* is a small file beside the segments, with the state that no other server could supply.
+
+For example, the segment ``0000000000000041.wal`` may hold::
+
+  frame 41   HARD_STATE term 3, vote 1
+  frame 42   ENTRY 100 | ENTRY 101
+  frame 43   COMMITTED 101 | ENTRY 102
 """
 
 import struct
@@ -32,10 +38,11 @@ SPARE = "spare"
 # No single frame may be larger: a damaged length must not make recovery read gigabytes.
 FRAME_BYTES_MAX = 512 * 2**20
 
-RECORD = struct.Struct("<BI")
-ENTRY = struct.Struct("<QQB")
-PAIR = struct.Struct("<QQ")
-INDEX = struct.Struct("<Q")
+# The layouts of a record's head, and of the payloads.
+RECORD = struct.Struct("<BI")  # type, length of the payload
+ENTRY = struct.Struct("<QQB")  # index, term, kind; the entry's data follows
+PAIR = struct.Struct("<QQ")  # of a hard state, reset or floor record
+INDEX = struct.Struct("<Q")  # of a committed record
 
 _MAGIC = b"RFT1"
 _HEADER = struct.Struct("<4sIQI")

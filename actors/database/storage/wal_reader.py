@@ -17,6 +17,10 @@ are lost that the server may have acknowledged. It then gets
 A *frame* is one checksummed append, and a *segment* a file of frames (``wal_format.py``). The
 *spare* is a small file with a second copy of the term and vote, and with a position up to which the
 log was synced.
+
+For example, the log had the entries 1 to 9, and the frame with entry 5 is damaged. The runs are 1
+to 4 and 6 to 9. With a snapshot at index 7, the last run is kept and nothing is lost. With a
+snapshot at index 2, the first run is kept, and the floor is entry 9.
 """
 
 import struct
@@ -95,10 +99,10 @@ class StoredLog:
         self.membership: Membership | None = None  # from the newest readable entry
         self.spare: Spare | None = None
         self._directory = directory
-        self._found = Recovered()
+        self._recovered = Recovered()
         # The runs of entries before the first damage and after the last. Without damage they are
         # one.
-        self._first = self._last = _EntryRun(end=NO_END)
+        self._first_run = self._last_run = _EntryRun(end=NO_END)
         self._damaged_to = WalPosition(0, 0)
         self._knows_vote = True
         with suppress(FileNotFoundError):
@@ -113,53 +117,62 @@ class StoredLog:
     @property
     def entries(self) -> list[Entry]:
         """The entries after the last damaged frame."""
-        return self._last.entries
+        return self._last_run.entries
 
     @property
     def end(self) -> LogEnd | None:
         """The last entry that was written to the log; None if the damage hides it."""
-        if self._last.end is None and self.spare and self._damaged_to <= self._synced:
+        if self._last_run.end is None and self.spare and self._damaged_to <= self._synced:
             return self.spare.end
-        return self._last.end
+        return self._last_run.end
 
     # --- recovery -----------------------------------------------------------------
 
     def salvage(self, snapshot: SnapshotMark) -> Recovered:
         """Recover the usable state for a server that starts from ``snapshot``."""
-        found = self._found
+        recovered = self._recovered
         end = self.end
         spare = self.spare
-        found.entries = self._last.entries
-        found.committed = self._last.committed
-        if not self.damage and (not found.entries or self._follows(self._first, snapshot)):
-            return found
-        found.damage = self.damage or f"the log lacks the entries before {found.entries[0].index}"
-        runs = (run for run in (self._last, self._first) if self._follows(run, snapshot))
-        kept = next(runs, _EntryRun())
-        found.entries = kept.entries
-        found.committed = kept.committed
+        recovered.entries = self._last_run.entries
+        recovered.committed = self._last_run.committed
+        if not self.damage and (
+            not recovered.entries or self._continues_snapshot(self._first_run, snapshot)
+        ):
+            return recovered
+        recovered.damage = (
+            self.damage or f"the log lacks the entries before {recovered.entries[0].index}"
+        )
+        runs = (
+            run
+            for run in (self._last_run, self._first_run)
+            if self._continues_snapshot(run, snapshot)
+        )
+        kept_run = next(runs, _EntryRun())
+        recovered.entries = kept_run.entries
+        recovered.committed = kept_run.committed
         # The spare file is written before the log, so its term and vote are the newest.
-        if spare is not None and spare.hard_state >= found.hard_state:
-            found.hard_state, found.floor = spare.hard_state, max(found.floor, spare.floor)
+        if spare is not None and spare.hard_state >= recovered.hard_state:
+            recovered.hard_state = spare.hard_state
+            recovered.floor = max(recovered.floor, spare.floor)
         elif not self._knows_vote:
-            found.has_lost_vote = True
-            least = HardState(max(snapshot.term, (end or NO_END).term), 0)
-            found.hard_state = max(found.hard_state, least)
+            recovered.has_lost_vote = True
+            lowest_possible = HardState(max(snapshot.term, (end or NO_END).term), 0)
+            recovered.hard_state = max(recovered.hard_state, lowest_possible)
         # Entries are lost if the log's end is unknown, or lies beyond both the snapshot and the
         # run.
-        if end is None or (end != kept.end and end.index > snapshot.index):
-            term = found.hard_state.term
-            found.has_lost_entries = True
-            found.floor = max(found.floor, end or LogEnd(term, _LAST_INDEX))
-            found.hard_state = HardState(term + 1, 0)
-        return found
+        if end is None or (end != kept_run.end and end.index > snapshot.index):
+            term = recovered.hard_state.term
+            recovered.has_lost_entries = True
+            recovered.floor = max(recovered.floor, end or LogEnd(term, _LAST_INDEX))
+            recovered.hard_state = HardState(term + 1, 0)
+        return recovered
 
-    def _follows(self, run: _EntryRun, snapshot: SnapshotMark) -> bool:
+    def _continues_snapshot(self, run: _EntryRun, snapshot: SnapshotMark) -> bool:
         """Whether the entries of ``run`` continue from ``snapshot`` without a gap."""
         if not run.entries or run.entries[0].index > snapshot.index + 1:
             return False
         first = run.entries[0]
-        if run is self._first or first.index <= snapshot.index:
+        if run is self._first_run or first.index <= snapshot.index:
             return True
         # The run starts right after the snapshot, but the entry before the run is lost, and may
         # have contradicted the snapshot. An equal term or a sufficient commit index rules that out.
@@ -172,7 +185,9 @@ class StoredLog:
         if first < 1 or name != segment_name(first):
             raise DirectoryRefused(f"{self._directory}/{name} is not a log segment. Move it away.")
         if self.segments and first != self.number + 1:
-            self._lose(f"frames before the log segment {name} are missing", WalPosition(first, 0))
+            self._note_lost_frames(
+                f"frames before the log segment {name} are missing", WalPosition(first, 0)
+            )
         self.segments.append(WalSegment(first))
         self.number = first - 1
         self.crc = 0
@@ -191,9 +206,9 @@ class StoredLog:
                     offset += HEADER_BYTES + header.length
                     continue
             if last and (first, offset) >= self._synced and self._is_torn(data, offset):
-                self._found.torn_bytes = len(data) - offset
+                self._recovered.torn_bytes = len(data) - offset
                 break
-            offset = self._skip(data, offset)
+            offset = self._skip_damage(data, offset)
         self.sound = data[:offset]
 
     def _is_torn(self, data: bytes, offset: int) -> bool:
@@ -205,22 +220,22 @@ class StoredLog:
         end = offset + 1 if header is None else offset + HEADER_BYTES + header.length
         # Each later header says how many frames before it were unsynced. If the bad frame is older
         # than those, it had been synced, and so is damaged.
-        behind = first_behind = find_header(data, end)
-        while behind is not None:
-            start, later = behind
+        next_frame = first_next_frame = find_header(data, end)
+        while next_frame is not None:
+            start, later = next_frame
             if self.number + 1 < later.number - later.unsynced:
                 return False
-            behind = find_header(data, start + HEADER_BYTES + later.length)
+            next_frame = find_header(data, start + HEADER_BYTES + later.length)
         if header is None:
             if len(data) - offset < HEADER_BYTES:
                 return True
-            end = len(data) if first_behind is None else first_behind[0]
+            end = len(data) if first_next_frame is None else first_next_frame[0]
         return end > len(data) or has_blank_sector(data, offset, end)
 
-    def _skip(self, data: bytes, offset: int) -> int:
+    def _skip_damage(self, data: bytes, offset: int) -> int:
         """Note the damage at ``offset``, and return where the next frame begins."""
         header = Header.at(data, offset)
-        first = self.segments[-1].first
+        first_frame = self.segments[-1].first
         # Only the body is damaged, so the header says where the frame ends.
         if header is not None and header.number > self.number:
             end = min(offset + HEADER_BYTES + header.length, len(data))
@@ -228,21 +243,25 @@ class StoredLog:
             number = header.number
             self.crc = header.crc
         else:
-            behind = find_header(data, offset + 1)
+            next_frame = find_header(data, offset + 1)
             # An old frame number means client data that only looks like a header.
-            while behind is not None and behind[1].number <= self.number:
-                behind = find_header(data, behind[0] + 1)
-            end, number = (behind[0], behind[1].number - 1) if behind else (len(data), 0)
+            while next_frame is not None and next_frame[1].number <= self.number:
+                next_frame = find_header(data, next_frame[0] + 1)
+            if next_frame:
+                end, next_header = next_frame
+                number = next_header.number - 1
+            else:
+                end = len(data)
+                number = 0
             length = end - offset - HEADER_BYTES
             number = max(number, self.number + 1)
             self.crc = Header.unchecked_crc(data, offset)
-        what = (
-            f"the log segment {self._directory}/{segment_name(first)} is damaged at byte {offset}"
-        )
+        path = f"{self._directory}/{segment_name(first_frame)}"
+        description = f"the log segment {path} is damaged at byte {offset}"
         if number == self.number + 1 and 0 <= length < _PROMISE_BYTES_MIN:
-            self.damage = self.damage or what
+            self.damage = self.damage or description
         else:
-            self._lose(what, WalPosition(first, end))
+            self._note_lost_frames(description, WalPosition(first_frame, end))
         self.number = number
         return end
 
@@ -253,12 +272,12 @@ class StoredLog:
         # syncs a new segment's first frame before it removes the older segments.
         is_emptied = len(self.segments) == 1 and first > 1 and not self.sound
         if is_emptied or (first, len(self.sound)) < self._synced:
-            self._lose("the end of the log is missing", WalPosition(_LAST_INDEX, 0))
+            self._note_lost_frames("the end of the log is missing", WalPosition(_LAST_INDEX, 0))
 
-    def _lose(self, what: str, up_to: WalPosition) -> None:
+    def _note_lost_frames(self, what: str, up_to: WalPosition) -> None:
         """Record unreadable frames that end at ``up_to``, and start a new run of entries."""
         self.damage = self.damage or what
-        self._last = _EntryRun(committed=self._last.committed)
+        self._last_run = _EntryRun(committed=self._last_run.committed)
         self._damaged_to = up_to
         self._knows_vote = False
 
@@ -280,31 +299,34 @@ class StoredLog:
             offset += length
 
     def _take_record(self, kind: int, payload: bytes) -> None:
-        found = self._found
-        run = self._last
+        recovered = self._recovered
+        run = self._last_run
         if kind == RecordType.ENTRY:
             index, term, entry_kind = ENTRY.unpack_from(payload)
-            _put(run.entries, Entry(index, term, EntryKind(entry_kind), payload[ENTRY.size :]))
-            self.segments[-1].last_index, run.end = index, LogEnd(term, index)
+            _append_entry(
+                run.entries, Entry(index, term, EntryKind(entry_kind), payload[ENTRY.size :])
+            )
+            self.segments[-1].last_index = index
+            run.end = LogEnd(term, index)
             if entry_kind == EntryKind.CONFIG:
                 self.membership = Membership.decode(run.entries[-1].data)
         elif kind == RecordType.COMMITTED:
             (run.committed,) = INDEX.unpack(payload)
         elif kind == RecordType.HARD_STATE:
-            found.hard_state = HardState(*PAIR.unpack(payload))
+            recovered.hard_state = HardState(*PAIR.unpack(payload))
             self._knows_vote = True
         elif kind == RecordType.RESET:
-            found.reset = SnapshotMark(*PAIR.unpack(payload))
+            recovered.reset = SnapshotMark(*PAIR.unpack(payload))
             run.entries.clear()
-            run.end = LogEnd(found.reset.term, found.reset.index)
-            self._first = run  # nothing before a reset counts
+            run.end = LogEnd(recovered.reset.term, recovered.reset.index)
+            self._first_run = run  # nothing before a reset counts
         elif kind == RecordType.FLOOR:
-            found.floor = max(found.floor, LogEnd(*PAIR.unpack(payload)))
+            recovered.floor = max(recovered.floor, LogEnd(*PAIR.unpack(payload)))
         else:
             raise ValueError("unknown record type")
 
 
-def _put(entries: list[Entry], entry: Entry) -> None:
+def _append_entry(entries: list[Entry], entry: Entry) -> None:
     """Append an entry. One with an index that is there already truncates the list first."""
     if entries and entry.index <= entries[-1].index:
         del entries[max(0, entry.index - entries[0].index) :]
