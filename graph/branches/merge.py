@@ -461,8 +461,7 @@ class _Merger:
             self._merge_property(key, ids, of_nodes)
 
     def _merge_label(self, label: str, ids: IntArray, left_out: IntArray) -> None:
-        """Give ``label`` to those nodes ``ids`` that have it in the branch, and take it from the
-        rest.
+        """Set or remove ``label`` on the nodes ``ids``, as the branch has it.
 
         A label has only two states, so both sides cannot have changed it in different ways.
         """

@@ -126,9 +126,8 @@ class Overlay:
         self._nodes_given_label: dict[str, set[int]] = {}
         # Maps each node that has gained or lost a relationship to its new ones, by their type.
         self._new_relationships_at: dict[int, dict[str, list[int]]] = {}
-        self._deleted_relationships_at: dict[
-            int, list[int]
-        ] = {}  # node -> its stored relationships that were deleted
+        # Node -> its stored relationships that were deleted.
+        self._deleted_relationships_at: dict[int, list[int]] = {}
         # Maps an index name, then a key, to the entities that the overlay has given that key. An
         # entity stays listed even if its key changes again.
         self._new_index_entries: dict[str, dict[bytes | None, list[int]]] = {}

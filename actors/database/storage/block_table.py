@@ -146,9 +146,8 @@ class BlockTable:
         self.recent = dict(recent or {})
         self.used = dict(used or {})
         self.size = size
-        self._repeated_rows = (
-            0  # the total of recent rows written to manifests since the last merge
-        )
+        # The total of recent rows written to manifests since the last merge.
+        self._repeated_rows = 0
 
     def copy(self) -> BlockTable:
         table = BlockTable(self.settled, self.recent, self.used, self.size)

@@ -112,9 +112,8 @@ class Compaction:
         self.is_in_burst = False
         self.cost_seconds = 0.0  # the duration of the last checkpoint, without its pauses
         self.unarchived = 0  # the entries after this index were dropped before they were archived
-        self._first_archivable = (
-            0  # the entries before this index have exceeded the limit for an archive
-        )
+        # The entries before this index have exceeded the limit for an archive.
+        self._first_archivable = 0
 
     @property
     def is_enabled(self) -> bool:

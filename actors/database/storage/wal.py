@@ -91,9 +91,8 @@ class WriteAheadLog:
         self._crc = 0  # the last frame's checksum, which seeds that of the next
         self._hard_state = HardState(0, 0)
         self._committed = 0
-        self._has_unwritten_commit = (
-            False  # whether the commit index has yet to be written to a frame
-        )
+        # Whether the commit index has yet to be written to a frame.
+        self._has_unwritten_commit = False
         # Where the log ended before it lost entries; cleared once the durable log is that long
         # again.
         self._floor = NO_END

@@ -130,9 +130,7 @@ class Adjacency:
         return group
 
     def _mark_stale_in_copies(self, nodes: IntArray | int, type_ids: IntArray | int) -> None:
-        """Mark ``nodes`` as stale in the flat copies that cover any of the type
-        ids ``type_ids``.
-        """
+        """Mark ``nodes`` as stale in the flat copies that cover any of ``type_ids``."""
         written_types = {type_ids} if isinstance(type_ids, int) else set(type_ids.tolist())
         for types, (copy, _) in self._copies.items():
             if (types is None or not written_types.isdisjoint(types)) and copy.lists:
@@ -151,9 +149,7 @@ class Adjacency:
         self._writable_group(node >> CHUNK_BITS).append_one(entry, table)
 
     def add(self, table: RelationshipTable, type_ids: IntArray | int, edges: Edges) -> None:
-        """Add ``edges``, given as (nodes, relationships, neighbours), with type
-        ids ``type_ids``.
-        """
+        """Add ``edges``, given as (nodes, relationships, neighbours), with their ``type_ids``."""
         nodes, relationships, neighbours = edges
         if self._copies:
             self._mark_stale_in_copies(nodes, type_ids)

@@ -84,8 +84,7 @@ class ByteStrings(Struct, frozen=True):
         return ByteStrings(offsets, _insert_rows(self.data, offsets[1:] - 1, zeros))
 
     def amid_zeros(self, present: BoolArray) -> Bytes:
-        """Return the strings in the rows that ``present`` marks, and a zero byte for each other
-        row.
+        """Return the strings in the rows that ``present`` marks, and a zero byte in the others.
 
         The strings "ab" and "c" with ``[True, False, True]`` give the bytes a, b, 0, c.
         """

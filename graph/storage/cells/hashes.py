@@ -171,9 +171,7 @@ class HashRun:
         return matches
 
     def next_entries(self, lower_bounds: Entries) -> Entries:
-        """For each of the sorted bounds ``lower_bounds``, return the first entry not below it, or
-        0.
-        """
+        """For each of the sorted ``lower_bounds``, return the first entry not below it, or 0."""
         matches = np.zeros(len(lower_bounds), dtype=np.uint64)
         ends = lower_bounds.searchsorted(np.array(self.lasts, np.uint64) << np.uint64(32), "right")
         start = 0

@@ -140,9 +140,8 @@ class Heap:
         self._objects = np.full(64, None, dtype=object)
         self.values: ObjectArray | StoredValues = self._objects
         self.count = 1
-        self._codes_version = (
-            0  # a version counter, incremented after strings are added to ``codes``
-        )
+        # A version counter, incremented after strings are added to ``codes``.
+        self._codes_version = 0
         self.packs = False  # whether any list of floats is stored as an ``array``
         self.has_large = False  # whether some of the values that are read from blocks are large
         self.size_bytes = 0  # an estimate

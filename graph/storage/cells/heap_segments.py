@@ -150,8 +150,7 @@ def heap_column(heap: Heap, numbers: IntArray, form: Form) -> Any:
 def _by_segment(
     numbers: IntArray, first_object: int
 ) -> tuple[list[tuple[int, IntArray]], IntArray | None]:
-    """Group numbers by the first number of their segment; those from ``first_object`` on are one
-    group.
+    """Group numbers by their segment's first one. Those from ``first_object`` on are one group.
 
     Also returns the order of the grouped numbers, or None if it is unchanged.
     """

@@ -336,13 +336,11 @@ class Decoded:
     def __init__(self) -> None:
         self.bytes_max = 128 * 1024 * 1024
         self._caches: WeakSet[Cache] = WeakSet()
-        self._cached_bytes_bound = (
-            0  # an upper bound of the cached bytes: some caches may have been freed
-        )
+        # An upper bound of the cached bytes: some caches may have been freed.
+        self._cached_bytes_bound = 0
         self._refused_bytes = 0  # bytes decoded but not cached since the caches were last cleared
-        self._counted = (
-            0  # the value of ``_refused_bytes`` when ``_cached_bytes_bound`` was last recomputed
-        )
+        # The value of ``_refused_bytes`` when ``_cached_bytes_bound`` was last recomputed.
+        self._counted = 0
         self._lock = threading.Lock()
 
     @property

@@ -118,9 +118,7 @@ def coarse_cosines(
 
 
 def _signed_sums(codes: Codes, directions: Floats, direction_rows: npt.NDArray[np.int64]) -> Floats:
-    """Return the dot product of each code's signs with its row ``direction_rows[i]`` of
-    ``directions``.
-    """
+    """Return the dot product of the signs of code ``i`` with ``directions[direction_rows[i]]``."""
     rows = np.ascontiguousarray(codes.T).view(np.uint8)
     sums = np.empty(len(rows), np.float32)
     step = _BATCH_BYTES // directions[0].nbytes

@@ -152,9 +152,7 @@ def _sequence_start(run: IndexRun) -> int:
 def _join_sorted_integers(
     in_run: npt.NDArray[np.uint64], wanted: npt.NDArray[np.uint64]
 ) -> tuple[IntArray, IntArray]:
-    """Join two sorted arrays: return the indexes in ``wanted`` and ``in_run`` of all
-    equal pairs.
-    """
+    """Return the indexes of all equal pairs in the sorted arrays ``wanted`` and ``in_run``."""
     if not len(in_run):
         return _NO_IDS, _NO_IDS
     first_matches = in_run.searchsorted(wanted)

@@ -174,9 +174,7 @@ class VectorIndex(SearchIndex):
     # segments
 
     def enter(self, root: Contents, ids: IntArray, filling: Filling) -> int:
-        """Add segments with the vectors of ``ids`` to ``filling``, and return how many
-        there are.
-        """
+        """Add segments with the vectors of ``ids`` to ``filling``, and return their number."""
         others = filling.others + filling.live_segments
         live_segments = self._new_segments(root, ids[root.members(self.info, ids)], others)
         filling.live_segments += live_segments

@@ -459,9 +459,7 @@ def _union_with_sums(parts: Sequence[Documents]) -> Documents:
 
 
 def _best_sums(few: Documents, many: Documents, wanted: int) -> Documents:
-    """Return at least the ``wanted`` best hits of ``_union_with_sums([few, many])``, without a full
-    merge.
-    """
+    """Return at least the ``wanted`` best hits of ``_union_with_sums``, without a full merge."""
     places = many.numbers[:-1].searchsorted(few.numbers)
     is_shared = many.numbers[places] == few.numbers
     scores = many.scores.copy()

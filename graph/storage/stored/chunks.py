@@ -205,8 +205,7 @@ class _DenseChunkFactory(NamedTuple):
 def open_chunks(
     chunked: Chunked, top: DirectoryReader, packing: Packing, kind: Hashable, heap: Hashable = None
 ) -> None:
-    """Attach the chunks that ``top`` lists next to the empty array ``chunked``. They load on
-    demand.
+    """Attach the chunks that ``top`` lists next to the empty ``chunked``. They load on demand.
 
     Loaded chunks are cached, so that versions of a graph can share them. A cached chunk is reused
     only if its number, contents, ``kind`` and ``heap`` all match. ``kind`` says what the array

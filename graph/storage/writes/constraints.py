@@ -73,9 +73,7 @@ def _index_keys(root: IndexReads, rows: ConstrainedEntities) -> list[Any]:
 def _check_unique(
     root: IndexReads, steps: Sequence[Step], rows: ConstrainedEntities, claimed: set[bytes]
 ) -> None:
-    """Check that the keys of ``rows`` are distinct, not in ``claimed``, and not taken in
-    the root.
-    """
+    """Check that the keys of ``rows`` are distinct, and neither ``claimed`` nor in the root."""
     rule = rows.rule
     keys = complete_keys(_index_keys(root, rows))
     claimed_count = len(claimed)
