@@ -45,12 +45,12 @@ class _Process:
         return self._child.poll() is None
 
     def run(self, job: Job, budget: Budget) -> Outcome:
-        exchange = self._thread.submit(self._exchange, job, budget)
+        exchange = self._thread.submit(self._send_and_receive, job, budget)
         while wait([exchange], POLL_SECONDS).not_done:
             budget.check()
         return exchange.result()
 
-    def _exchange(self, job: Job, budget: Budget) -> Outcome:
+    def _send_and_receive(self, job: Job, budget: Budget) -> Outcome:
         send(self._stream, (job, budget.left_bytes))
         # The child sends floats (progress), and then the outcome or the text of a traceback.
         while True:
@@ -85,19 +85,19 @@ class AlgorithmProcesses:
             ProcessLost: the process did not start, has failed, or has ended.
         """
         try:
-            with self._process() as process:
+            with self._borrow_process() as process:
                 return process.run(job, budget)
         except (OSError, EOFError, pickle.UnpicklingError) as error:
             raise ProcessLost(repr(error)) from error
 
     def end_idle(self) -> None:
-        if process := self._exchange_idle(None):
+        if process := self._swap_idle(None):
             process.end()
 
     @contextmanager
-    def _process(self) -> Iterator[_Process]:
+    def _borrow_process(self) -> Iterator[_Process]:
         """Lend the idle process, or a new one. It is killed if the ``with`` block raises."""
-        process = self._exchange_idle(None)
+        process = self._swap_idle(None)
         if process and not process.is_alive:
             process.end()
             process = None
@@ -107,10 +107,10 @@ class AlgorithmProcesses:
         except BaseException:
             process.end()  # nothing else interrupts a C loop
             raise
-        if surplus := self._exchange_idle(process):
+        if surplus := self._swap_idle(process):
             surplus.end()
 
-    def _exchange_idle(self, process: _Process | None) -> _Process | None:
+    def _swap_idle(self, process: _Process | None) -> _Process | None:
         """Make ``process`` the idle one, and return the former."""
         with self._lock:
             former = self._idle
@@ -122,5 +122,6 @@ class AlgorithmProcesses:
                 self._idle = process, timer
         if former is None:
             return None
-        former[1].cancel()
-        return former[0]
+        former_process, former_timer = former
+        former_timer.cancel()
+        return former_process

@@ -49,7 +49,7 @@ class TaskRunner:
 
     def __init__(self, work_here: float = limits.ALGORITHM_STEPS_HERE) -> None:
         self._work_here = work_here
-        self._free = threading.BoundedSemaphore(limits.ALGORITHM_TASKS_MAX)
+        self._task_slots = threading.BoundedSemaphore(limits.ALGORITHM_TASKS_MAX)
         self._processes = AlgorithmProcesses()
 
     def __call__(self, job: Job, budget: Budget) -> dict[str, Any]:
@@ -61,16 +61,16 @@ class TaskRunner:
         """
         if job.work <= self._work_here:
             return run_here(job, budget)
-        if not self._free.acquire(blocking=False):
+        if not self._task_slots.acquire(blocking=False):
             raise LimitError(
                 f"{limits.ALGORITHM_TASKS_MAX} graph algorithms are running on this server, which "
                 "is the limit. Try again when one has ended."
             )
         try:
-            with _room_for(job, budget):
+            with _wait_for_memory(job, budget):
                 return self._run_away(job, budget)
         finally:
-            self._free.release()
+            self._task_slots.release()
 
     def _run_away(self, job: Job, budget: Budget) -> dict[str, Any]:
         """Run a job in a child process, and charge the memory that it used to the budget."""
@@ -92,7 +92,7 @@ class TaskRunner:
 
 
 @contextmanager
-def _room_for(job: Job, budget: Budget) -> Iterator[None]:
+def _wait_for_memory(job: Job, budget: Budget) -> Iterator[None]:
     """Let a large task wait for the container's other large tasks, and see whether it fits."""
     needed = _task_bytes(job, budget)
     if needed <= LARGE_FRACTION * container_spare_bytes():

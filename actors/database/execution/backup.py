@@ -77,14 +77,14 @@ else:
 
 # The size of a row of a backup: large enough to be efficient, small enough for any driver.
 ROW_BYTES = 128 * 1024
-_P = PrivilegeAction
+_Action = PrivilegeAction
 _SEVERAL_GROUPS = (
     "This cluster has several groups, so no server has all databases. Use `rayft backup` or a "
     "handle of the servers' version, or back up one database. Nothing was done."
 )
 
 
-def _rows(file: Iterable[bytes]) -> Iterator[Batch]:
+def _file_rows(file: Iterable[bytes]) -> Iterator[Batch]:
     """Cut the bytes of a backup file into rows."""
     for row in files.in_pieces(file, ROW_BYTES):
         yield 1, [[row]]
@@ -101,6 +101,26 @@ def _graph_to_save(graphs: Mapping[int, Root | StoredRoot | None], record: Datab
     root = open_graph(record, own, unfilled_index)
     root.changes = root.changes.without_transactions()
     return root
+
+
+def _selected_databases(
+    context: RequestContext, databases: Databases
+) -> tuple[DatabaseDirectory, str, DatabaseRecord | None]:
+    """Select the databases that a request backs up.
+
+    Returns their directory, the name of the one database to save (empty if all are saved), and that
+    database's parent if it is a branch.
+    """
+    directory = databases.directory.without_branches()
+    if not context.request.database or context.database is databases.system:
+        return directory, "", None
+    parent = context.database.parent.record if context.database.parent else None
+    # A branch is backed up as an independent database.
+    chosen = structs.replace(context.database.record, parent=None, parent_names=())
+    if parent is not None:
+        chosen = structs.replace(chosen, group=parent.group, move_count=parent.move_count)
+    directory = DatabaseDirectory((chosen,), inherited=directory.inherited)
+    return directory, context.database.name, parent
 
 
 class _BackupSelection(Struct, frozen=True):
@@ -147,7 +167,7 @@ class Backups:
         self._runtime = runtime
         self._answer = answer
         self._lock = threading.Lock()
-        self._open: weakref.WeakSet[Iterator[Batch]] = weakref.WeakSet()
+        self._open_backups: weakref.WeakSet[Iterator[Batch]] = weakref.WeakSet()
         self._open_copies: weakref.WeakSet[Iterator[Batch]] = weakref.WeakSet()
 
     def begin(
@@ -160,29 +180,15 @@ class Backups:
     ) -> None:
         """Snapshot the committed graphs, and have a query thread stream the backup.
 
-        ``past`` replaces the graph if a past state of one database is backed up.
-
-        This runs in the state machine's thread, at the log position ``place``.
-
-        It selects the databases and takes their committed graphs. The inner function ``file`` later
-        chooses the file's form from the statement's parameters, in the query thread.
+        ``past`` replaces the graph if a past state of one database is backed up. This runs in the
+        state machine's thread, at the log position ``place``.
         """
-        directory = databases.directory.without_branches()
-        # The name of the one database to save; empty if all are saved.
-        only = ""
-        parent = None
-        if context.request.database and context.database is not databases.system:
-            only = context.database.name
-            parent = context.database.parent.record if context.database.parent else None
-            # A branch is backed up as an independent database.
-            chosen = structs.replace(context.database.record, parent=None, parent_names=())
-            if parent is not None:
-                chosen = structs.replace(chosen, group=parent.group, move_count=parent.move_count)
-            directory = DatabaseDirectory((chosen,), inherited=directory.inherited)
+        directory, only, parent = _selected_databases(context, databases)
         # The backup of a single database carries the first group's cluster id, so that a restore
         # recognizes the cluster whichever group held the database.
         if is_of_additional_group := bool(only and databases.directory.group):
             place = replace(place, cluster_id=databases.users_cluster_id)
+
         numbers = {record.number for record in directory if databases.get(record.number)}
         branches = tuple(
             b for b in databases.directory.branches if b.parent in numbers and not past
@@ -196,38 +202,53 @@ class Backups:
         selection = _BackupSelection(
             place.cluster_id, directory, branches, parent, users, functions, not only
         )
+
         # ``~number`` is the number of a branch's base, the graph from which it was forked.
         numbers.update(number for one in branches for number in (one.number, ~one.number))
-        found = map(databases.get, numbers)
-        graphs = {one.record.number: past or one.committed() for one in found if one is not None}
+        held = map(databases.get, numbers)
+        graphs = {one.record.number: past or one.committed() for one in held if one is not None}
         first = databases.directory.numbered(FIRST.number)
         if first is not None and first.uuid and not is_of_additional_group:
             # This id survives a restore into another cluster.
             place = replace(place, cluster_id=first.uuid.replace("-", ""))
 
-        graph_of = partial(_graph_to_save, graphs)
-
-        def file(created: str) -> Iterator[bytes]:
-            parameters = parameters_of(context)
-            saved = directory
-            known = parameters.get("known")
-            wanted = self._wanted(context, functions)
-            manifest = None if wanted is None else selection.manifest(wanted)
-            if manifest and not only and parameters.get("group") == directory.group:
-                saved = directory.with_records(one for one in directory if one.number in graphs)
-                manifest = files.as_part(manifest, directory, saved, graph_of, place)
-            elif directory.catalog.additional_groups or directory.group:
-                if parameters.get("joins") is not True:
-                    raise GraphError(_SEVERAL_GROUPS, code=codes.STATEMENT_ARGUMENT_ERROR)
-                return files.write_databases(directory.with_records(()), graph_of, place, created)
-            if isinstance(known, bytes | bytearray):
-                names = set(split_names(bytes(known)))
-                return files.write_blocks(saved, graph_of, place, created, only, names, manifest)
-            return files.write_databases(saved, graph_of, place, created, only, manifest)
-
+        file = partial(self._backup_file, context, selection, only, graphs, place)
         self._scheduler.long(
             partial(self._first_reply, directory, bool(only), file, place), context
         )
+
+    def _backup_file(
+        self,
+        context: RequestContext,
+        selection: _BackupSelection,
+        only: str,
+        graphs: Mapping[int, Root | StoredRoot | None],
+        place: files.LogPlace,
+        created: str,
+    ) -> Iterator[bytes]:
+        """The bytes of the backup, in the form that the statement's parameters ask for.
+
+        ``only`` names the one database to save, if there is one. This runs in a query thread.
+        """
+        parameters = parameters_of(context)
+        graph_of = partial(_graph_to_save, graphs)
+        saved = directory = selection.directory
+        known = parameters.get("known")
+        wanted = self._requested_contents(context, selection.functions)
+        manifest = None if wanted is None else selection.manifest(wanted)
+        if manifest and not only and parameters.get("group") == directory.group:
+            # The client joins the groups' parts, and gets this group's.
+            saved = directory.with_records(one for one in directory if one.number in graphs)
+            manifest = files.as_part(manifest, directory, saved, graph_of, place)
+        elif directory.catalog.additional_groups or directory.group:
+            if parameters.get("joins") is not True:
+                raise GraphError(_SEVERAL_GROUPS, code=codes.STATEMENT_ARGUMENT_ERROR)
+            # The client gets only the list of groups.
+            return files.write_databases(directory.with_records(()), graph_of, place, created)
+        if isinstance(known, bytes | bytearray):
+            names = set(split_names(bytes(known)))
+            return files.write_blocks(saved, graph_of, place, created, only, names, manifest)
+        return files.write_databases(saved, graph_of, place, created, only, manifest)
 
     def begin_for_replica(self, context: RequestContext, log: replica_copies.AppliedLog) -> None:
         """Like ``begin``, but stream the copy of one database for an embedded replica."""
@@ -236,7 +257,7 @@ class Backups:
 
         def first_reply(context: RequestContext) -> Reply:
             head, image = make_copy()
-            rows: Iterator[Batch] = (row for some in ([head], image) for row in _rows(some))
+            rows: Iterator[Batch] = (row for some in ([head], image) for row in _file_rows(some))
             with self._lock:
                 if len(self._open_copies) >= limits.REPLICA_COPIES_MAX:
                     raise no_room(
@@ -248,7 +269,7 @@ class Backups:
 
         self._scheduler.long(first_reply, context)
 
-    def _wanted(
+    def _requested_contents(
         self, context: RequestContext, functions: Mapping[str, bytes]
     ) -> BackupRequest | None:
         """The requested contents; None if the backup gets no manifest. Raises ``GraphError``."""
@@ -260,9 +281,11 @@ class Backups:
             raise GraphError(text, code=codes.STATEMENT_ARGUMENT_ERROR) from None
         # The same privileges as for SHOW USERS AS COMMANDS, which also reveals password hashes.
         if wanted and wanted.users:
-            self._require(context, "users", _P.ALL_DBMS, _P.SHOW_USER, _P.SHOW_PRIVILEGE)
+            self._require(
+                context, "users", _Action.ALL_DBMS, _Action.SHOW_USER, _Action.SHOW_PRIVILEGE
+            )
         if wanted and wanted.functions and functions:  # their code may hold secrets
-            self._require(context, "functions", _P.ALL_DBMS)
+            self._require(context, "functions", _Action.ALL_DBMS)
         return wanted
 
     def _require(self, context: RequestContext, part: str, *actions: PrivilegeAction) -> None:
@@ -290,14 +313,14 @@ class Backups:
             self._guard.require_everywhere(context.request, PrivilegeAction.BACKUP)
             for record in directory:  # the user must be allowed to see all data in every database
                 self._guard.check_access(context.request, record)
-        rows = _rows(file(date_time_of(self._runtime.now()).iso_format()))
+        rows = _file_rows(file(date_time_of(self._runtime.now()).iso_format()))
         with self._lock:
-            if len(self._open) >= limits.BACKUPS_MAX:
+            if len(self._open_backups) >= limits.BACKUPS_MAX:
                 raise no_room(
                     f"This server is already making {limits.BACKUPS_MAX} backups. Wait for one "
                     "to end, or ask another server."
                 )
-            self._open.add(rows)
+            self._open_backups.add(rows)
         return self._stream(context, rows, place.index)
 
     def _stream(self, context: RequestContext, rows: Iterator[Batch], index: int) -> Reply:

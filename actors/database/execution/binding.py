@@ -7,6 +7,12 @@ has a plan for each schema (``statements/prepared.py``).
 
 A *shape* is a statement with its literals replaced by parameters. The *directory* is the replicated
 list of databases, in which each database has a *record*.
+
+The executor uses it in this order::
+
+  context = binder.context(request, record)   # the user's engine and limits in that database
+  prepared = context.engine.prepare(query)
+  bound = binder.bind(context, prepared)      # raises if the user lacks a privilege
 """
 
 from collections.abc import Mapping
@@ -122,7 +128,8 @@ class Binder:
             and user_context.database is record
         ):
             return user_context
-        user = Request(login=key[1], token_user=key[2], impersonated=key[3])
+        _, login, token_user, impersonated = key
+        user = Request(login=login, token_user=token_user, impersonated=impersonated)
         limits = structs.replace(
             self.unbound.limits,
             authorize=partial(self.guard.authorize, user, record),
@@ -159,7 +166,8 @@ class Binder:
             self._bindings = {}
             self._queries = {}
         if len(text) <= KEPT_CHARS_MAX:  # the engine does not cache longer statements either
-            self._bindings[key], self._queries[shape] = bound, query
+            self._bindings[key] = bound
+            self._queries[shape] = query
         return bound
 
     def is_valid(self, bound: Bound, record: DatabaseRecord) -> bool:

@@ -61,7 +61,7 @@ OWN_GATEWAY = 0
 # writes. A key that a program chose itself must be recorded even if nothing was written, because
 # the program may ask for its outcome.
 _GENERATED_KEY = re.compile(rb"handle-[0-9a-f]{16}-\d+")
-_MOVING = threading.Lock()  # held while any transaction changes its stage
+_STAGE_LOCK = threading.Lock()  # held while any transaction changes its stage
 
 
 class OpenTransaction(Struct, eq=False):
@@ -155,7 +155,7 @@ class OpenTransaction(Struct, eq=False):
 
         Returns None, and changes nothing, if the current stage does not accept the event.
         """
-        with _MOVING:
+        with _STAGE_LOCK:
             before = self.stage
             if (after := MOVES[before].get(event)) is None:
                 return None

@@ -16,6 +16,13 @@ damaged. Its graph cannot be opened there until it is rebuilt (``server/repair/`
 The *directory* is the replicated list of databases, and ``record`` is this one's entry in it. A
 graph is *open* while it is in memory, and *closed* while only a checkpoint has it. The *past* is
 its time-travel history. A *move* transfers a database to another Raft group.
+
+For example, on a leader::
+
+  call                            version  view_version
+  (nothing is pending)            5        5
+  a write to head, propose()      6        5    readers do not see the write yet
+  set_view(root, 6, index, term)  6        6    its log entry is committed
 """
 
 from collections.abc import Callable, Sequence
@@ -189,9 +196,9 @@ class ServerDatabase:
     packer: Repacker | None = None
     # The same allocator as ``ids``, but it survives ``close``, because branches keep using it.
     _term_ids: IdAllocator | None = None
-    _opened_ids = 0  # the number of ids that the graph had used when it was last opened
+    _ids_when_opened = 0  # the number of ids that the graph had used when it was last opened
     # The stored graph to open instead of the one in ``Databases.stored``.
-    _own: StoredRoot | None = None
+    _own_stored: StoredRoot | None = None
 
     def __init__(self, record: DatabaseRecord, databases: Databases) -> None:
         self.record = record
@@ -222,7 +229,7 @@ class ServerDatabase:
         root = open_graph(self.record, self._stored(), self._borrow_index)
         self._databases.old_data.correct(self.record.number, root)
         self._databases.open[self] = None
-        self._opened_ids = _used_ids(root)
+        self._ids_when_opened = _used_ids(root)
         self._databases.note_backlog(self, root)
         return root
 
@@ -234,7 +241,7 @@ class ServerDatabase:
         """The graph to open; None for an empty one."""
         if self.is_suspended:
             return _Unreadable(partial(self._databases.damage_error, self.record.number))
-        return self._own or self._databases.stored.get(self.record.number)
+        return self._own_stored or self._databases.stored.get(self.record.number)
 
     def _borrow_index(self, root: Root, info: IndexInfo) -> Index | None:
         """Let a branch that is being opened share an index of its parent. A base needs none."""
@@ -275,7 +282,7 @@ class ServerDatabase:
 
     def set_changed(self) -> None:
         """Mark the open graph as changed since the last checkpoint."""
-        self._own = None
+        self._own_stored = None
         if not self.dropped:
             self._databases.unsaved[self.record.number] = self
 
@@ -298,11 +305,11 @@ class ServerDatabase:
 
     def to_save(self) -> Root | StoredRoot:
         """The committed graph for a checkpoint: the same object for as long as it is unchanged."""
-        return self._own or self.view()
+        return self._own_stored or self.view()
 
     def set_saved(self) -> None:
         """Record that ``Databases.stored`` has the committed graph."""
-        self._own = None
+        self._own_stored = None
         self._databases.unsaved.pop(self.record.number, None)
 
     def reset(self, record: DatabaseRecord, root: Root | StoredRoot | None = None) -> None:
@@ -323,7 +330,7 @@ class ServerDatabase:
             self._databases.note_backlog(self, self.head)
             self._databases.open[self] = None
         else:
-            self._own = root
+            self._own_stored = root
 
     def replace_graph(self, root: Root | StoredRoot | None) -> None:
         """Like ``reset``, on a running server. Open transactions will conflict at COMMIT."""
@@ -343,26 +350,28 @@ class ServerDatabase:
         else:
             assert self.version == self.view_version, "no write is under way"
             self.reset(self.record, other.view().fork())
-            self._show_head()
+            self._refresh_view()
 
     def skip(self, write_set: WriteSet) -> None:
         """Reserve the ids in a write set that a suspended branch cannot apply.
 
         The parent must never use these ids.
         """
-        ids = Root.empty()
+        id_bounds = Root.empty()
         for created in write_set:
             if isinstance(created, CreateNodes):
-                ids.next_node_id = max(ids.next_node_id, int(created.ids.max(initial=-1)) + 1)
+                id_bounds.next_node_id = max(
+                    id_bounds.next_node_id, int(created.ids.max(initial=-1)) + 1
+                )
             elif isinstance(created, CreateRelationships):
                 last = int(created.ids.max(initial=-1))
-                ids.next_relationship_id = max(ids.next_relationship_id, last + 1)
+                id_bounds.next_relationship_id = max(id_bounds.next_relationship_id, last + 1)
         assert self.parent is not None
-        self.parent.note_branch_ids(ids)
+        self.parent.note_branch_ids(id_bounds)
 
     def drop(self) -> None:
         """Remove the graph from later checkpoints. Transactions that have it may still read it."""
-        self._own = self._stored()
+        self._own_stored = self._stored()
         self.dropped = True
         self.leader_view = None
         self.proposed = None
@@ -402,10 +411,9 @@ class ServerDatabase:
         """Whether a move has stopped the writes to this database, or to its parent."""
         transit = self._databases.transit
         number = (self.parent or self).record.number
-        return transit is not None and (transit.stage, transit.move.database) == (
-            MoveStage.FROZEN,
-            number,
-        )
+        if transit is None:
+            return False
+        return transit.stage == MoveStage.FROZEN and transit.move.database == number
 
     def check_not_moving(self) -> None:
         """Raise ``Redirect`` if the database is frozen or has moved. Call before every change."""
@@ -485,7 +493,7 @@ class ServerDatabase:
         if not compact(self.head, thorough=thorough, goes_on=goes_on):
             return False
         self.set_changed()
-        self._show_head()
+        self._refresh_view()
         return True
 
     def needs_packing(self) -> bool:
@@ -503,7 +511,7 @@ class ServerDatabase:
         if not (self.packer and self.packer.pack(self.head, thorough=thorough, goes_on=goes_on)):
             return False
         self.set_changed()
-        self._show_head()
+        self._refresh_view()
         return True
 
     def adopt_pieces(self, start: Root, equal: Root) -> None:
@@ -512,12 +520,12 @@ class ServerDatabase:
         Only the pieces of the head that have not changed since ``start`` are replaced.
         """
         adopt_pieces(self.head, start, equal)
-        self._show_head()
+        self._refresh_view()
 
     def show_rebuilt_index(self) -> None:
         """Give readers and the next checkpoint an index that the head has built again."""
         self.set_changed()
-        self._show_head()
+        self._refresh_view()
 
     def take_turn_to_reopen(self) -> bool:
         """Whether enough of the open graph is new that it pays to reopen it from its files.
@@ -526,14 +534,14 @@ class ServerDatabase:
         is idle.
         """
         head = self.head
-        new = _used_ids(head) - self._opened_ids
-        least = max(limits.REOPENED_IDS_MIN, (head.node_count + head.relationship_count) // 2)
-        if new < least or self.record.is_branch:
+        new_ids = _used_ids(head) - self._ids_when_opened
+        new_ids_min = max(limits.REOPENED_IDS_MIN, (head.node_count + head.relationship_count) // 2)
+        if new_ids < new_ids_min or self.record.is_branch:
             return False
-        self._opened_ids += new
+        self._ids_when_opened += new_ids
         return True
 
-    def _show_head(self) -> None:
+    def _refresh_view(self) -> None:
         """Refresh the view from the head, which has equal contents, so that they share memory."""
         self.missed = None
         if self.version == self.view_version:  # otherwise the next commit replaces the view
@@ -592,7 +600,8 @@ class ServerDatabase:
         if self.locks is ServerDatabase.locks:
             self.locks = WriteLocks()
         if self.conflicts is ServerDatabase.conflicts:
-            self.conflicts, self.unique_keys = ConflictLog(), ConflictLog()
+            self.conflicts = ConflictLog()
+            self.unique_keys = ConflictLog()
         self.version += 1
         self.conflicts.forget(self.version)
         self.ids = ids
@@ -602,6 +611,7 @@ class ServerDatabase:
         """Stop executing writes as the leader, and drop those that are not committed."""
         self.uncommitted = []
         if self.version != self.view_version:
-            self.head, self.view_version = self.view().fork(), self.version
+            self.head = self.view().fork()
+            self.view_version = self.version
         self.leader_view = self.proposed = self.ids = self._term_ids = self._quota = None
         self.missed = None

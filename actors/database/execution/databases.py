@@ -141,15 +141,15 @@ class Databases:
 
     def find(self, name: str) -> ServerDatabase | RemoteDatabase:
         """The database with a name or alias. Raises ``GraphError`` if there is none."""
-        found = self._by_name
-        if (database := found.get(name)) is not None:
+        cache = self._by_name
+        if (database := cache.get(name)) is not None:
             return database
         while (record := self.directory.named(name)) is not None:
             if not self.directory.holds(record):
                 return RemoteDatabase(record)
             if (database := self._by_number.get(record.number)) is not None:
                 if name in record.names:
-                    found[name] = database
+                    cache[name] = database
                 # If the lookup by number fails, the database was just dropped, and the loop retries
                 # with the newer directory.
                 return database
@@ -239,11 +239,11 @@ class Databases:
             if own is not None and theirs is not None:
                 own.take_graph_of(theirs)
         if database.parent is not None and other.parent is not None:
-            a, b = database.parent.branch_ids
-            c, d = other.parent.branch_ids
+            own_nodes, own_relationships = database.parent.branch_ids
+            other_nodes, other_relationships = other.parent.branch_ids
             database.parent.branch_ids = (
-                max(a, c),
-                max(b, d),
+                max(own_nodes, other_nodes),
+                max(own_relationships, other_relationships),
             )
             self.branched[database.parent] = None
         self.pasts.take_over(database.record.number, pasts)
@@ -320,13 +320,13 @@ class Databases:
                 if record.lost_group:
                     database.reset(database.record, Root.empty())
                 try:
-                    self._fork(database, origin())
+                    self._start_branch(database, origin())
                 except DamageError:
                     self.suspend(database)
             # Keep the current graph fields: a write may have changed them since the leader decided
             # this change.
-            now = database.record
-            database.record = record.with_graph_fields_of(now)
+            current_record = database.record
+            database.record = record.with_graph_fields_of(current_record)
             database._quota = None  # the quota did not count writes while there was no limit
             stored.append(database.record)
         directory = self.directory.changed(structs.replace(change, stored=tuple(stored)))
@@ -365,7 +365,7 @@ class Databases:
         return database
 
     @staticmethod
-    def _fork(branch: ServerDatabase, origin: Root | None) -> None:
+    def _start_branch(branch: ServerDatabase, origin: Root | None) -> None:
         """Initialize a new branch and its base from ``origin``, or else from the parent's view."""
         if branch.parent is not None and branch.base is not None:
             # The base is stored first, so that its heaps are a prefix of the branch's.
@@ -437,13 +437,15 @@ class Databases:
             if (moved := directory.numbered(number)) is not None:
                 self._by_number[number].moved_to = moved.group
             self._by_number[number].drop()  # must happen before ``stored`` is replaced
-        self.stored, own = (roots, {}) if isinstance(roots, StoredRoots) else ({}, roots)
-        self.pasts.version_store.restore(self.stored, own)
+        # A checkpoint's graphs stay stored. Any others count as changed since the last checkpoint.
+        self.stored = roots if isinstance(roots, StoredRoots) else {}
+        unsaved_roots: Roots = {} if isinstance(roots, StoredRoots) else roots
+        self.pasts.version_store.restore(self.stored, unsaved_roots)
         for record in held.values():  # a parent comes before its branches
             database = self._by_number.get(record.number) or self._add(record)
-            database.reset(record, own.get(record.number))
+            database.reset(record, unsaved_roots.get(record.number))
             if database.base is not None:
-                database.base.reset(database.base.record, own.get(~record.number))
+                database.base.reset(database.base.record, unsaved_roots.get(~record.number))
         for number, nodes, relationships in (ids for ids in branch_ids if ids[0] in held):
             self._by_number[number].branch_ids = nodes, relationships
             self.branched[self._by_number[number]] = None

@@ -52,7 +52,7 @@ FORBIDDEN = (
     "User-defined functions are disabled on this server. Start it with --allow_user_functions."
 )
 _WATCHDOG = Watchdog()
-_END = object()
+_NO_MORE_ROWS = object()
 # Makes the ``UserQueries`` for one call of user code, from the call's graph, its budget and, if it
 # may write, its execution.
 _NewQueries = Callable[[Root, Budget, Execution | None], UserQueries]
@@ -117,11 +117,11 @@ def library_engine(
         except ValueError:  # a default value may name a time zone that is not installed here
             continue
         name = registration.name
-        code = _Code(registration, settings.user_functions, on_unavailable)
+        code = _UserCode(registration, settings.user_functions, on_unavailable)
         if not registration.procedure:
-            functions[name.lower()] = _function(registration, code, new_queries)
+            functions[name.lower()] = _cypher_function_of(registration, code, new_queries)
             continue
-        procedures[name] = _procedure(registration, code, new_queries)
+        procedures[name] = _cypher_procedure_of(registration, code, new_queries)
         if registration.writes:
             writing[name] = replace(procedures[name], writes=True)
     downloads = CsvDownloads(settings.import_hosts, settings.download_bytes_max)
@@ -133,7 +133,9 @@ def library_engine(
     return engine
 
 
-def _function(registration: Registration, code: _Code, new_queries: _NewQueries) -> Function:
+def _cypher_function_of(
+    registration: Registration, code: _UserCode, new_queries: _NewQueries
+) -> Function:
     """Wrap a registered Python function as a Cypher function."""
     name = registration.name
     names = [name for name, _ in registration.inputs]
@@ -164,7 +166,9 @@ def _function(registration: Registration, code: _Code, new_queries: _NewQueries)
     )
 
 
-def _procedure(registration: Registration, code: _Code, new_queries: _NewQueries) -> Procedure:
+def _cypher_procedure_of(
+    registration: Registration, code: _UserCode, new_queries: _NewQueries
+) -> Procedure:
     """Wrap a registered Python function, which yields rows, as a Cypher procedure."""
     name = registration.name
     outputs = registration.outputs
@@ -176,8 +180,8 @@ def _procedure(registration: Registration, code: _Code, new_queries: _NewQueries
         function = code.function
         check = call.budget.check
         rows = code.run(check, lambda: iter(function(*first, *arguments) or ()))
-        while (row := code.run(check, lambda: next(rows, _END))) is not _END:
-            yield _row(name, row, tuple(column for column, _ in outputs))
+        while (row := code.run(check, lambda: next(rows, _NO_MORE_ROWS))) is not _NO_MORE_ROWS:
+            yield _as_row(name, row, tuple(column for column, _ in outputs))
         queries.settle()
 
     return user_procedure(
@@ -191,7 +195,7 @@ def _procedure(registration: Registration, code: _Code, new_queries: _NewQueries
     )
 
 
-def _row(name: str, row: Any, columns: tuple[str, ...]) -> tuple[Any, ...]:
+def _as_row(name: str, row: Any, columns: tuple[str, ...]) -> tuple[Any, ...]:
     """Convert what a procedure yields to a row: a map, a tuple, or its only column's value."""
     if isinstance(row, dict) and set(row) == set(columns):
         return tuple(row[column] for column in columns)
@@ -206,7 +210,7 @@ def _row(name: str, row: Any, columns: tuple[str, ...]) -> tuple[Any, ...]:
     )
 
 
-class _Code:
+class _UserCode:
     """A user's registered function, which is unpickled at its first call."""
 
     def __init__(

@@ -16,6 +16,11 @@ In the code, the phases are ``set_up``, ``_run_read`` or ``_run_recorded``, ``_l
 snapshot. A transaction that may write keeps a ``Recording`` of its statements, so that it can
 *move*: replay them on a newer view. That replay may be *deferred* until COMMIT. An *outside
 effect*, such as LOAD CSV, must not be repeated.
+
+For example, a client runs ``MATCH (n {id: 7}) SET n.x = 1`` in an explicit transaction. ``set_up``
+parses it and checks the user's rights. ``_run_recorded`` runs it on the transaction's view.
+``_lock`` locks the node, and ``_answer`` makes the reply. Each of these returns the next one to the
+scheduler. A read in a read-only transaction takes ``set_up``, ``_run_read`` and ``_answer``.
 """
 
 from collections.abc import Callable, Mapping
@@ -147,7 +152,7 @@ class Executor:
             send, self.transactions, self.query_log, runtime.clock, self._catalog
         )
         self.scheduler = Scheduler(
-            run_short, runtime, self.responder.reply_all, self._failed, self.refusal
+            run_short, runtime, self.responder.reply_all, self._on_phase_error, self.refusal
         )
         self.refresher = Refresher(self._start, after_pending, Retries(runtime))
         self._failure = failure
@@ -290,10 +295,14 @@ class Executor:
         statement = context.statement
         transaction = context.transaction
         assert statement is not None and transaction is not None, "the dispatcher has opened it"
-        own = self.context_of(transaction)
-        read_only = own.engine.read_only_engine is not None and _only_reads(transaction)
-        prepared = own.engine.prepare(statement.query, read_only, limits=own.limits)
-        bound = self.binder.bind(own, prepared)
+        statement_context = self.context_of(transaction)
+        read_only = statement_context.engine.read_only_engine is not None and _only_reads(
+            transaction
+        )
+        prepared = statement_context.engine.prepare(
+            statement.query, read_only, limits=statement_context.limits
+        )
+        bound = self.binder.bind(statement_context, prepared)
         context.prepared = prepared
         context.bound = bound
         transaction.rights |= bound.rights
@@ -307,12 +316,12 @@ class Executor:
     def _decode(self, context: RequestContext) -> None:
         assert context.statement is not None, "it is parsed"
         if len(context.statement.parameters) > limits.SHORT_REQUEST_BYTES_MAX:
-            context.parameters = self.memory.decode(context, self._large_parameters)
+            context.parameters = self.memory.decode(context, self._decode_large_parameters)
         else:
             context.parameters = parameters_of(context)
         context.is_decoded = True
 
-    def _large_parameters(self, context: RequestContext) -> dict[str, Any]:
+    def _decode_large_parameters(self, context: RequestContext) -> dict[str, Any]:
         statement = context.statement
         prepared = context.prepared
         assert statement is not None and prepared is not None
@@ -345,7 +354,7 @@ class Executor:
         self.scheduler.run(self.set_up, context, short=False)
         return None
 
-    def _failed(self, context: RequestContext, error: Exception) -> Reply | None:
+    def _on_phase_error(self, context: RequestContext, error: Exception) -> Reply | None:
         """Make the reply for the error of a phase, and prepare for the client's retry."""
         transaction = context.transaction
         if transaction is not None and isinstance(error, GraphError):
@@ -437,7 +446,7 @@ class Executor:
         transaction = context.transaction
         prepared = context.prepared
         assert transaction is not None and prepared is not None, "it is set up"
-        work = transaction.work or _closed(transaction)
+        work = transaction.work or _raise_closed(transaction)
         if not short:
             context.result = work.run(prepared, context.parameters, _partition(context.request))
         elif type(context.request) is not ReadPart:
@@ -452,7 +461,7 @@ class Executor:
         statement = context.statement
         prepared = context.prepared
         assert transaction is not None, "it is set up"
-        recording = transaction.recording or _closed(transaction)
+        recording = transaction.recording or _raise_closed(transaction)
         if recording.is_deferred and self._needs_replay(context, recording):
             if short:
                 return self._leave_short_lane(context)
@@ -508,20 +517,20 @@ class Executor:
         analysed = context.prepared.shape.analysed
         if analysed.uses_gds and not analysed.only_gds_writes:
             return True
-        return any(self._is_outside(*demand) for demand in context.bound.rights)
+        return any(self._has_outside_effect(*demand) for demand in context.bound.rights)
 
     def _check_read(self, context: RequestContext, short: bool) -> Outcome:
         """Make sure that a read shows the state on which the transaction's last write has acted."""
         transaction = context.transaction
         assert transaction is not None, "it is set up"
-        recording = transaction.recording or _closed(transaction)
-        return self._take_step(context, self.refresher.after_read(context, recording, short))
+        recording = transaction.recording or _raise_closed(transaction)
+        return self._phase_after(context, self.refresher.after_read(context, recording, short))
 
     def _lock(self, context: RequestContext, short: bool) -> Outcome:
         """Lock what a statement has written. It may have to wait, or to run again."""
         transaction = context.transaction
         assert transaction is not None, "it is set up"
-        recording = transaction.recording or _closed(transaction)
+        recording = transaction.recording or _raise_closed(transaction)
         if context.unanswered is None:
             keys = recording.written.add_statement(recording.work.write_set)
             # After a replay on a newer state, the earlier statements may have written different
@@ -530,9 +539,9 @@ class Executor:
                 keys = recording.written.joined()
             context.unanswered = Unanswered(*keys)
         step = self.refresher.advance(context, recording, partial(self.run, context), short)
-        return self._take_step(context, step)
+        return self._phase_after(context, step)
 
-    def _take_step(self, context: RequestContext, step: Next) -> Outcome:
+    def _phase_after(self, context: RequestContext, step: Next) -> Outcome:
         """Translate the refresher's decision into the next phase."""
         if step is Next.ANSWER:
             return self._answer
@@ -552,7 +561,7 @@ class Executor:
             return context.on_view(context, transaction.view)
         recording = None
         if transaction.may_write:
-            recording = transaction.recording or _closed(transaction)
+            recording = transaction.recording or _raise_closed(transaction)
         transaction.statements += 1
         return self.answer(context, result, transaction.view.index, recording)
 
@@ -574,17 +583,19 @@ class Executor:
         assert view is not None, "the transaction has begun"
         if transaction.work is None and not transaction.autocommit:
             self.transactions.check_room(transaction)
-        own = self.context_of(transaction)
+        statement_context = self.context_of(transaction)
         if not transaction.may_write:
             clock = None if transaction.autocommit else self.runtime.now
-            transaction.work = own.new_transaction(view.root, clock=clock)
+            transaction.work = statement_context.new_transaction(view.root, clock=clock)
             return view
         newest = database.leader_view
         begin = transaction.request
         if newest is not None and newest.term == view.term and newest.index >= view.index:
             view = transaction.view = newest
         assert view.ids is not None and type(begin) is Begin, "a leader's view"
-        recording = transaction.recording = Recording(own, view.root, view.ids, begin.serializable)
+        recording = transaction.recording = Recording(
+            statement_context, view.root, view.ids, begin.serializable
+        )
         transaction.work = recording.work
         return view
 
@@ -620,14 +631,18 @@ class Executor:
 
     def context_of(self, transaction: OpenTransaction) -> StatementContext:
         """Return the transaction's cached ``StatementContext``, rebuilding it if it is outdated."""
-        found = transaction.context
+        statement_context = transaction.context
         record = transaction.database.record
-        if found is not None and found.version == self.guard.version and found.database is record:
-            return found
-        found = self.binder.context(transaction.request, record)
+        if (
+            statement_context is not None
+            and statement_context.version == self.guard.version
+            and statement_context.database is record
+        ):
+            return statement_context
+        statement_context = self.binder.context(transaction.request, record)
         keeps_dependencies = transaction.database.keeps_read_dependencies
-        own = replace(
-            found.limits,
+        own_limits = replace(
+            statement_context.limits,
             deadline_s=transaction.deadline,
             cancelled=transaction.should_stop,
             authorize=partial(self._authorize, transaction),
@@ -637,18 +652,22 @@ class Executor:
             caller=self._caller,
             workers=self.runtime.workers,
         )
-        found = replace(
-            found,
-            limits=own,
+        statement_context = replace(
+            statement_context,
+            limits=own_limits,
             staleness_seconds=self._staleness_seconds(transaction),
         )
-        if record.is_branch and (hiding := self.guard.past_restrictions(found.user, record)):
-            found = replace(found, check_start=partial(check_branch, transaction, hiding))
+        if record.is_branch and (
+            hiding := self.guard.past_restrictions(statement_context.user, record)
+        ):
+            statement_context = replace(
+                statement_context, check_start=partial(check_branch, transaction, hiding)
+            )
         # Cache the context only while the transaction is alive. The two refer to each other, and
         # nothing would break that cycle after the transaction has closed.
         if transaction.aborted is None:
-            transaction.context = found
-        return found
+            transaction.context = statement_context
+        return statement_context
 
     def morsel_context(self) -> StatementContext:
         """The context for a morsel of another process's parallel read, which has no user."""
@@ -697,12 +716,12 @@ class Executor:
         """Check a right that a running statement needs, and record it in the transaction."""
         self.guard.authorize(transaction.request, transaction.database.record, right, name)
         transaction.rights.add((right, name))
-        if self._is_outside(right, name):
+        if self._has_outside_effect(right, name):
             transaction.has_outside_effects = True
             if (recording := transaction.recording) is not None:
                 recording.note_outside_effect()
 
-    def _is_outside(self, right: Right | PrivilegeAction, name: str) -> bool:
+    def _has_outside_effect(self, right: Right | PrivilegeAction, name: str) -> bool:
         """Whether a call may have an effect outside of the graph."""
         called = name.removesuffix(FUNCTION_SUFFIX).lower()
         return right is Right.LOAD or called in self.guard.user_code
@@ -732,8 +751,10 @@ class Executor:
         if reply is not None:
             return reply
         is_read = autocommit and context.bound is not None and not context.bound.writes
-        by_row = partial(self._run_row_by_row, context) if is_read and transaction.view else None
-        cursor = ResultCursor(context, result, index, by_row, sent)
+        rerun_by_row = (
+            partial(self._run_row_by_row, context) if is_read and transaction.view else None
+        )
+        cursor = ResultCursor(context, result, index, rerun_by_row, sent)
         reply = cursor.first_reply(bytes_max, clock)
         if not cursor.finished:
             self.transactions.add_cursor(cursor)
@@ -760,8 +781,9 @@ class Executor:
         request = context.request
         cursor.transaction.check_not_aborted()
         cursor.finished = type(request) is Discard
-        rows, wanted = (request.rows, request.bytes_max) if type(request) is Pull else (0, 0)
-        bytes_max = max(min(wanted, limits.LARGE_REPLY_BYTES_MAX), limits.REPLY_BYTES_MAX)
+        rows = request.rows if type(request) is Pull else 0
+        wanted_bytes = request.bytes_max if type(request) is Pull else 0
+        bytes_max = max(min(wanted_bytes, limits.LARGE_REPLY_BYTES_MAX), limits.REPLY_BYTES_MAX)
         reply = cursor.next_reply(request.id, rows, bytes_max, self.runtime.clock)
         if cursor.finished:
             self.transactions.remove_cursor(cursor)
@@ -836,7 +858,7 @@ def _check_one_transaction(prepared: Prepared) -> None:
         )
 
 
-def _closed(transaction: OpenTransaction) -> NoReturn:
+def _raise_closed(transaction: OpenTransaction) -> NoReturn:
     """Raise the error of a transaction that another thread has closed just now."""
     raise (transaction.aborted or transaction_gone)()
 

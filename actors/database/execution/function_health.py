@@ -29,24 +29,27 @@ class FunctionHealth:
     def __init__(self, records: Mapping[str, bytes], *, are_allowed: bool) -> None:
         self._records = records
         self._are_allowed = are_allowed
-        self._lasting: dict[str, str] | None = None  # the problems that only a registration ends
+        # The problems that only a registration ends.
+        self._lasting_problems: dict[str, str] | None = None
         self._packages: dict[str, list[str]] = {}  # what each function imports when it is loaded
-        self._missing: dict[str, str] = {}
-        self._look_at = -inf
+        self._missing_modules: dict[str, str] = {}
+        self._next_check_at = -inf
 
     def warnings(self, now: float, failed_at: Mapping[str, float]) -> list[str]:
         """Describe each problem. ``failed_at`` says when calls have found functions unavailable."""
-        if self._lasting is None:
-            self._lasting = {name: text for name in self._records if (text := self._examine(name))}
-        if now >= self._look_at:
-            self._look_at = now + LOOK_SECONDS
-            self._missing = dict(self._missing_packages())
+        if self._lasting_problems is None:
+            self._lasting_problems = {
+                name: text for name in self._records if (text := self._lasting_problem_of(name))
+            }
+        if now >= self._next_check_at:
+            self._next_check_at = now + LOOK_SECONDS
+            self._missing_modules = dict(self._missing_packages())
         failed = [name for name, at in list(failed_at.items()) if now - at < FAILURE_SECONDS]
         problems = dict.fromkeys(failed, "cannot run: it cannot be loaded, or an import fails")
-        problems |= self._missing | self._lasting
+        problems |= self._missing_modules | self._lasting_problems
         return [f"the function `{name}` {text}" for name, text in sorted(problems.items())]
 
-    def _examine(self, name: str) -> str:
+    def _lasting_problem_of(self, name: str) -> str:
         if not self._are_allowed:
             return "cannot run without --allow_user_functions"
         try:

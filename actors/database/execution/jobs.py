@@ -23,8 +23,8 @@ _SERVERS_TIMEOUT_FRACTION = 0.9
 def tenant_of(context: RequestContext) -> Tenant:
     """The database of a request, and the user with whose rights it runs."""
     request = context.request
-    other = impersonates(request.impersonated) and request.impersonated
-    user = other or (request.token_user and request.token_user.name) or request.login
+    impersonated = impersonates(request.impersonated) and request.impersonated
+    user = impersonated or (request.token_user and request.token_user.name) or request.login
     return Tenant(context.database.record.number, user)
 
 

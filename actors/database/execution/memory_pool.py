@@ -130,9 +130,8 @@ class PoolReservation:
         self.size_bytes = 0
         # A temporary reservation: its size, and the server's resident bytes when it was made.
         self.reserved = 0, 0
-        self.resident_before = (
-            0  # the server's resident bytes when this reservation first met a shortage
-        )
+        # The server's resident bytes when this reservation first met a shortage.
+        self.resident_before = 0
         # The memory that the transaction held when it was stopped.
         self.stopped_bytes: int | None = None
 
@@ -160,7 +159,7 @@ class PoolReservation:
             self._pool.make_room(self, size_bytes)
 
 
-class _Chore:
+class _RateLimitedTask:
     """A rate-limited periodic task: after each run it pauses for a multiple of its duration."""
 
     def __init__(self, work: Callable[[], None], clock: Callable[[], float]) -> None:
@@ -202,7 +201,7 @@ class MemoryPool:
         self._process = process
         self._clock = clock
         self._transactions = transactions
-        self._given_limit = limit_bytes
+        self._operator_limit = limit_bytes
         self.limit_bytes = limit_bytes or default_limit(process, 1)
         self.measured = MemoryMeasurement(0, self.limit_bytes, 0)
         # An upper bound of the measured data: all that no statement had reported at the last sweep.
@@ -211,32 +210,31 @@ class MemoryPool:
         self.readers_bytes = 0  # memory that reader processes hold for this server's queries
         self._shrink_readers = shrink_readers  # takes the target size in bytes
         self.log_bytes = 0  # log bytes that the state machine has applied
-        self.refusing = (
-            False  # set by ``CapacityWatch`` while even small writes must call ``admit``
-        )
+        # Set by ``CapacityWatch`` while even small writes must call ``admit``.
+        self.refusing = False
         self.admit = admit  # raises if the given number of additional bytes does not fit
         self._mutex = threading.Lock()
         self._reservations: WeakSet[PoolReservation] = WeakSet()
-        self._trim = _Chore(self._return_pages, clock)
-        self._collect = _Chore(process.collect, clock)
+        self._trim = _RateLimitedTask(self._return_pages, clock)
+        self._collect = _RateLimitedTask(process.collect, clock)
         self._measured_at = self._stopped_at = -inf
         self._unmeasured_bytes = 0
         # The reservations of aborted transactions, at the last sweep.
         self._ending: WeakSet[PoolReservation] = WeakSet()
         # The resident bytes and ``log_bytes``, when no statement held memory.
-        self._quiet = process.resident_bytes(), 0
+        self._quiet_baseline = process.resident_bytes(), 0
         # The time, ``log_bytes`` and ``stopped`` at the last garbage collection during a shortage.
-        self._collected = -inf, 0, 0
+        self._last_collection = -inf, 0, 0
         self._swept_log_bytes = 0
         self._has_freed = False
         # The lowest resident size since freed pages were last returned.
-        self._least_bytes = process.resident_bytes()
+        self._lowest_resident_bytes = process.resident_bytes()
         # The highest resident size at a sweep; reset when the size falls below half of it.
         self._peak_bytes = 0
 
     def share_machine(self, servers: int) -> None:
         """Set the default memory limit from the number of servers on this machine."""
-        self.limit_bytes = self._given_limit or default_limit(self._process, servers)
+        self.limit_bytes = self._operator_limit or default_limit(self._process, servers)
 
     def resident_bytes(self) -> int:
         return self._process.resident_bytes()
@@ -252,7 +250,7 @@ class MemoryPool:
 
     def spare_bytes(self) -> int:
         """The memory that statements can still allocate before one of them is stopped."""
-        return max(int(-self._excess(0)), 0)
+        return max(int(-self._excess_bytes(0)), 0)
 
     def can_spare(self, size_bytes: int) -> bool:
         """Whether the server has memory for an optional copy of ``size_bytes``."""
@@ -295,14 +293,11 @@ class MemoryPool:
         return decoded
 
     def make_room(self, asking: PoolReservation, more_bytes: int) -> None:
-        """Make room for the reservation ``asking`` to grow, stopping larger transactions if
-        necessary.
-
-        Raises ``GraphError`` if the asking statement itself must stop.
+        """Make room for the reservation ``asking`` to grow by ``more_bytes``.
 
         If memory is short, it returns freed pages first, then stops idle readers, then stops larger
-        transactions, and only then stops the asking statement. While a stopped statement is still
-        releasing its memory, usage may rise to ``LAST_FRACTION``.
+        transactions, and only then raises ``GraphError`` to stop the asking statement. While a
+        stopped statement is still releasing its memory, usage may rise to ``LAST_FRACTION``.
         """
         if asking.stopped_bytes is not None:
             raise self._error(asking.stopped_bytes)
@@ -312,17 +307,17 @@ class MemoryPool:
         if is_recent and (not more_bytes or self._unmeasured_bytes < _UNMEASURED_BYTES_MAX):
             return
         self._trim.due = True
-        if self._excess(more_bytes) <= 0:
+        if self._excess_bytes(more_bytes) <= 0:
             self._measured_at = now
             self._unmeasured_bytes = 0
             return
-        self._release(_REST_TIMES_WHEN_SHORT)
-        self._shrink_readers(self.readers_bytes - self._excess(more_bytes))
-        spare = (LAST_FRACTION - QUERIES_FRACTION) * self.limit_bytes
-        if self._excess(more_bytes) > (spare if self._is_freeing() else 0):
-            self._stop_larger(asking, self._excess(more_bytes) - self._ending_bytes())
-        excess = self._excess(more_bytes)
-        if excess > (spare if self._is_freeing() else 0) and self._is_to_blame(asking):
+        self._collect_and_trim(_REST_TIMES_WHEN_SHORT)
+        self._shrink_readers(self.readers_bytes - self._excess_bytes(more_bytes))
+        overshoot_max = (LAST_FRACTION - QUERIES_FRACTION) * self.limit_bytes
+        if self._excess_bytes(more_bytes) > (overshoot_max if self._is_freeing() else 0):
+            self._stop_larger(asking, self._excess_bytes(more_bytes) - self._ending_bytes())
+        excess = self._excess_bytes(more_bytes)
+        if excess > (overshoot_max if self._is_freeing() else 0) and self._must_stop(asking):
             size = asking.total_bytes
             asking.size_bytes = max(asking.size_bytes - more_bytes, 0)
             self._note_stop(size)
@@ -337,9 +332,11 @@ class MemoryPool:
 
         None is stopped if all of them together hold less than ``excess``.
         """
-        least = max(asking.total_bytes, _LARGE_BYTES)
+        size_min = max(asking.total_bytes, _LARGE_BYTES)
         larger = [
-            (t, size) for t, size in self._holders() if size > least and t is not asking.transaction
+            (t, size)
+            for t, size in self._holders()
+            if size > size_min and t is not asking.transaction
         ]
         if not 0 < excess <= sum(size for _, size in larger):
             return
@@ -357,7 +354,7 @@ class MemoryPool:
             if _is_ending(reservation)
         )
 
-    def _is_to_blame(self, reservation: PoolReservation) -> bool:
+    def _must_stop(self, reservation: PoolReservation) -> bool:
         """Whether a reservation's statement should be stopped in a memory shortage.
 
         It should if the reservation is large, or if memory use has grown since the reservation
@@ -370,7 +367,7 @@ class MemoryPool:
             reservation.total_bytes >= _LARGE_BYTES or grown > _GROWTH_FRACTION * self.limit_bytes
         )
 
-    def _excess(self, more_bytes: int) -> float:
+    def _excess_bytes(self, more_bytes: int) -> float:
         """By how many bytes ``more_bytes`` would push memory use over the limit for queries.
 
         Memory use is the larger of the resident memory and the estimate from the reservations. The
@@ -445,7 +442,7 @@ class MemoryPool:
     def _return_pages(self) -> None:
         self._has_freed = False
         self._process.trim()
-        self._least_bytes = self.resident_bytes()
+        self._lowest_resident_bytes = self.resident_bytes()
 
     def note_freed(self) -> None:
         """Make a later sweep return freed pages to the system, even in embedded mode."""
@@ -454,9 +451,9 @@ class MemoryPool:
     def release(self) -> None:
         """Collect garbage and return freed pages to the system, however long that takes."""
         self._collect.due = self._trim.due = True
-        self._release(0)
+        self._collect_and_trim(0)
 
-    def _release(self, rest_times: float) -> None:
+    def _collect_and_trim(self, rest_times: float) -> None:
         self._trim.due |= self._collect.due
         self._collect.run(rest_times)
         self._trim.run(rest_times)
@@ -489,11 +486,11 @@ class MemoryPool:
 
     def _has_pages_to_return(self, resident: int, written_bytes: int) -> bool:
         """Whether an embedded database should return its freed pages to the operating system."""
-        self._least_bytes = min(self._least_bytes, resident)
+        self._lowest_resident_bytes = min(self._lowest_resident_bytes, resident)
         is_queried = (
             bool(self._reservations) or self._clock() - self._measured_at < _QUERIED_SECONDS
         )
-        grown_bytes = resident - self._least_bytes
+        grown_bytes = resident - self._lowest_resident_bytes
         is_ample = resident < _AMPLE_FRACTION * self.limit_bytes
         if is_ample and grown_bytes < _BUFFERS_PER_LOG_BYTE * written_bytes:
             return False
@@ -511,18 +508,18 @@ class MemoryPool:
         self._ending = WeakSet(filter(_is_ending, self._all_reservations()))
         # A cycle may also keep an old state of the graph alive, after a statement was stopped or a
         # write replaced that state.
-        when, log_bytes, stopped = self._collected
+        when, log_bytes, stopped = self._last_collection
         is_written = log_bytes != self.log_bytes and self._clock() - when > _COLLECT_SECONDS
         may_keep_graph = is_short and (is_written or stopped != self.stopped)
         if may_keep_graph:
-            self._collected = self._clock(), self.log_bytes, self.stopped
+            self._last_collection = self._clock(), self.log_bytes, self.stopped
         return has_halved or has_outlasted or may_keep_graph
 
     def _data_bytes(self, resident: int, log_bytes: int) -> int:
         """Estimate the data's size without query memory. The applied log bounds its growth."""
-        if not self._reservations or resident < self._quiet[0]:
-            self._quiet = resident, log_bytes
-        quiet_bytes, quiet_log_bytes = self._quiet
+        if not self._reservations or resident < self._quiet_baseline[0]:
+            self._quiet_baseline = resident, log_bytes
+        quiet_bytes, quiet_log_bytes = self._quiet_baseline
         upper_bound = quiet_bytes + _DATA_PER_LOG_BYTE * (log_bytes - quiet_log_bytes)
         return min(max(resident - self.lent_bytes(), quiet_bytes), upper_bound)
 

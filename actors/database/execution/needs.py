@@ -6,6 +6,9 @@ A ``Right`` is a coarse class of operations, such as READ. A ``PrivilegeAction``
 names, such as CREATE INDEX. ``OpenTo`` marks a request that needs no privilege, only a certain kind
 of sender. A name that begins with ``@`` is the internal procedure behind a clause or a SHOW
 command.
+
+For example, ``rights_for`` says that ``CREATE (:User)`` demands ``Right.WRITE``. ``actions_for``
+translates that into the privileges ACCESS and WRITE.
 """
 
 from collections.abc import Mapping
@@ -31,12 +34,14 @@ from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.cypher.syntax.statements import GRAPH_TYPE
 from rayft.graph.engine import Prepared
 
-_P: Final = PrivilegeAction
+_Action: Final = PrivilegeAction
 # A right or privilege, and the procedure or function that needs it; empty for the statement itself.
 type Demand = tuple[Right | PrivilegeAction, str]
 
 # These actions bypass the engine's filter, so they require a user from whom no data is hidden.
-RAW_ACTIONS: Final = frozenset({_P.BACKUP, _P.READ_CHANGES, _P.TTL_MANAGEMENT, _P.TRIGGER})
+RAW_ACTIONS: Final = frozenset(
+    {_Action.BACKUP, _Action.READ_CHANGES, _Action.TTL_MANAGEMENT, _Action.TRIGGER}
+)
 
 # The right that each type of request needs. While the request's database is not known yet, a right
 # in a database is checked only loosely: the user must have at least one privilege.
@@ -90,17 +95,17 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     requests.ChangeLog: PROCEDURE_RULES["rayft.follow.begin"].need,
     requests.AwaitChanges: PROCEDURE_RULES["rayft.changes.wait"].need,
     requests.ShowReplicas: PROCEDURE_RULES["rayft.cluster.replicas"].need,
-    requests.SetLanguage: _P.SET_DATABASE_LANGUAGE,
+    requests.SetLanguage: _Action.SET_DATABASE_LANGUAGE,
     requests.Register: PROCEDURE_RULES["rayft.handle.register"].need,
     requests.ShowJobs: PROCEDURE_RULES["rayft.cluster.jobs"].need,
     requests.ForgetJob: PROCEDURE_RULES["rayft.cluster.forgetjob"].need,
     requests.ReportJob: PROCEDURE_RULES["rayft.handle.report"].need,
 }
-_SHOWING: Final[Mapping[str, tuple[Need, ...]]] = {
-    "users": (_P.SHOW_USER,),
-    "roles": (_P.SHOW_ROLE,),
-    "members": (_P.SHOW_ROLE, _P.SHOW_USER),
-    "privileges": (_P.SHOW_PRIVILEGE,),
+_NEEDS_OF_SHOW_USERS: Final[Mapping[str, tuple[Need, ...]]] = {
+    "users": (_Action.SHOW_USER,),
+    "roles": (_Action.SHOW_ROLE,),
+    "members": (_Action.SHOW_ROLE, _Action.SHOW_USER),
+    "privileges": (_Action.SHOW_PRIVILEGE,),
 }
 _MODE_BYTES_MAX: Final = 100  # the size of a ``ChangeLog`` request that only sets the mode
 
@@ -118,7 +123,7 @@ def needs_of(request: Request) -> tuple[Need, ...]:
         case requests.Administer(query="SHOW SERVERS"):
             return (RULES[commands.ShowServers].need,)
         case requests.Restore():  # a restore replaces a database
-            return need, _P.CREATE_DATABASE
+            return need, _Action.CREATE_DATABASE
         case requests.QueryStatistics(reset=True):
             return (RULES[commands.ResetQueryStatistics].need,)
         case requests.ShowUsers(wanted="names"):  # the answer checks the right to write
@@ -126,10 +131,10 @@ def needs_of(request: Request) -> tuple[Need, ...]:
         case requests.ShowUsers():
             of_users = (need,) if request.users or request.with_hashes else ()
             hashes = (Right.ADMINISTER,) if request.with_hashes else ()
-            return *_SHOWING.get(request.wanted, (OpenTo.CLUSTER,)), *of_users, *hashes
+            return *_NEEDS_OF_SHOW_USERS.get(request.wanted, (OpenTo.CLUSTER,)), *of_users, *hashes
         case requests.ChangeLog(change=change) if len(change) <= _MODE_BYTES_MAX:
             if decode_parameters(change, DIALECTS[0]).keys() <= {"mode", "branch"}:
-                return (_P.ALTER_DATABASE,)
+                return (_Action.ALTER_DATABASE,)
     return (need,)
 
 
@@ -160,33 +165,33 @@ def privileges_for_databases(change: changes.Change) -> list[PrivilegeAction]:
     match change:
         case changes.CreateDatabase():
             replaces = change.if_taken is changes.IfTaken.REPLACE
-            needed = {_P.CREATE_DATABASE: True, _P.DROP_DATABASE: replaces}
+            needed = {_Action.CREATE_DATABASE: True, _Action.DROP_DATABASE: replaces}
         case changes.ResetDatabase():  # needs the same privileges as a restore
-            needed = {_P.CREATE_DATABASE: True, _P.DROP_DATABASE: True}
+            needed = {_Action.CREATE_DATABASE: True, _Action.DROP_DATABASE: True}
         case changes.DropDatabase():
-            needed = {_P.DROP_DATABASE: True, _P.DROP_ALIAS: change.with_aliases}
+            needed = {_Action.DROP_DATABASE: True, _Action.DROP_ALIAS: change.with_aliases}
         case changes.AlterDatabase():
             needed = {
-                _P.START: change.online is True,
-                _P.STOP: change.online is False,
-                _P.SET_DATABASE_ACCESS: change.read_only is not None,
-                _P.SET_DATABASE_LANGUAGE: change.language is not None,
+                _Action.START: change.online is True,
+                _Action.STOP: change.online is False,
+                _Action.SET_DATABASE_ACCESS: change.read_only is not None,
+                _Action.SET_DATABASE_LANGUAGE: change.language is not None,
             }
             # ALTER DATABASE is needed if anything else is changed, or if nothing at all is.
             finer = dict.fromkeys(("online", "read_only", "language"))
             rest = replace(change, **finer)
-            needed[_P.ALTER_DATABASE] = rest != type(change)(change.name) or not any(
+            needed[_Action.ALTER_DATABASE] = rest != type(change)(change.name) or not any(
                 needed.values()
             )
         case changes.CreateAlias():
             replaces = change.if_taken is changes.IfTaken.REPLACE
-            needed = {_P.CREATE_ALIAS: True, _P.DROP_ALIAS: replaces}
+            needed = {_Action.CREATE_ALIAS: True, _Action.DROP_ALIAS: replaces}
         case changes.AlterAlias():
-            needed = {_P.ALTER_ALIAS: True}
+            needed = {_Action.ALTER_ALIAS: True}
         case changes.DropAlias():
-            needed = {_P.DROP_ALIAS: True}
+            needed = {_Action.DROP_ALIAS: True}
         case _:
-            needed = {_P.ALTER_DATABASE: True}
+            needed = {_Action.ALTER_DATABASE: True}
     return [action for action, is_needed in needed.items() if is_needed]
 
 
@@ -197,46 +202,49 @@ _KINDS: Final[Mapping[str, tuple[Demand, ...]]] = {
     "show": ((Right.READ, ""),),
     "write": ((Right.WRITE, ""),),
 }
-_SCHEMA: Final = {
-    ("create", "index"): _P.CREATE_INDEX,
-    ("drop", "index"): _P.DROP_INDEX,
-    ("create", "constraint"): _P.CREATE_CONSTRAINT,
-    ("drop", "constraint"): _P.DROP_CONSTRAINT,
+_SCHEMA_ACTIONS: Final = {
+    ("create", "index"): _Action.CREATE_INDEX,
+    ("drop", "index"): _Action.DROP_INDEX,
+    ("create", "constraint"): _Action.CREATE_CONSTRAINT,
+    ("drop", "constraint"): _Action.DROP_CONSTRAINT,
 }
-_GRAPH_TYPE: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
-    **dict.fromkeys(("set", "alter"), (_P.CREATE_CONSTRAINT, _P.DROP_CONSTRAINT)),
-    **dict.fromkeys(("add", "close"), (_P.CREATE_CONSTRAINT,)),
-    **dict.fromkeys(("drop", "open"), (_P.DROP_CONSTRAINT,)),
+_GRAPH_TYPE_ACTIONS: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
+    **dict.fromkeys(("set", "alter"), (_Action.CREATE_CONSTRAINT, _Action.DROP_CONSTRAINT)),
+    **dict.fromkeys(("add", "close"), (_Action.CREATE_CONSTRAINT,)),
+    **dict.fromkeys(("drop", "open"), (_Action.DROP_CONSTRAINT,)),
 }
-_RIGHTS: Final[Mapping[Right, tuple[PrivilegeAction, ...]]] = {
+_ACTIONS_BY_RIGHT: Final[Mapping[Right, tuple[PrivilegeAction, ...]]] = {
     Right.READ: (),
-    Right.WRITE: (_P.WRITE,),
-    Right.LOAD: (_P.LOAD,),
-    Right.SCHEMA: tuple(_SCHEMA.values()),
-    Right.ADMINISTER: (_P.EXECUTE_ADMIN,),
+    Right.WRITE: (_Action.WRITE,),
+    Right.LOAD: (_Action.LOAD,),
+    Right.SCHEMA: tuple(_SCHEMA_ACTIONS.values()),
+    Right.ADMINISTER: (_Action.EXECUTE_ADMIN,),
 }
-# The privileges of the procedures for which the default from ``_RIGHTS`` does not apply. SHOW
-# commands are implemented as procedures, too.
-_PROCEDURES: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
-    **dict.fromkeys(("db.cdc.query", "rayft.changes.records"), (_P.READ_CHANGES,)),
-    "@show ttl": (_P.TTL_MANAGEMENT,),
-    **dict.fromkeys((ALTER_TRIGGER, CREATE_TRIGGER, DROP_TRIGGER, LIST_TRIGGERS), (_P.TRIGGER,)),
+# The privileges of the procedures for which the default from ``_ACTIONS_BY_RIGHT`` does not apply.
+# SHOW commands are implemented as procedures, too.
+_ACTIONS_BY_PROCEDURE: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
+    **dict.fromkeys(("db.cdc.query", "rayft.changes.records"), (_Action.READ_CHANGES,)),
+    "@show ttl": (_Action.TTL_MANAGEMENT,),
+    **dict.fromkeys(
+        (ALTER_TRIGGER, CREATE_TRIGGER, DROP_TRIGGER, LIST_TRIGGERS), (_Action.TRIGGER,)
+    ),
     **{
-        f"apoc.trigger.{name}": (_P.TRIGGER,)
+        f"apoc.trigger.{name}": (_Action.TRIGGER,)
         for name in ("install", "drop", "dropAll", "start", "stop", "show", "list")
     },
     **{
-        f"apoc.trigger.{name}": (_P.TRIGGER,)
+        f"apoc.trigger.{name}": (_Action.TRIGGER,)
         for name in ("add", "remove", "removeAll", "resume", "pause")
     },
     # All privileges of DROP GRAPH are checked up front, so that it is not refused halfway. DELETE
     # must cover every entity.
-    "@drop schema": (_P.DROP_INDEX, _P.DROP_CONSTRAINT, _P.DELETE),
-    "db.createIndex": (_P.CREATE_INDEX,),
-    "db.createNodeKey": (_P.CREATE_CONSTRAINT,),
-    "db.createUniquePropertyConstraint": (_P.CREATE_CONSTRAINT,),
+    "@drop schema": (_Action.DROP_INDEX, _Action.DROP_CONSTRAINT, _Action.DELETE),
+    "db.createIndex": (_Action.CREATE_INDEX,),
+    "db.createNodeKey": (_Action.CREATE_CONSTRAINT,),
+    "db.createUniquePropertyConstraint": (_Action.CREATE_CONSTRAINT,),
     **dict.fromkeys(
-        ("db.constraints", "db.schema.graphType", "@show current graph type"), (_P.SHOW_CONSTRAINT,)
+        ("db.constraints", "db.schema.graphType", "@show current graph type"),
+        (_Action.SHOW_CONSTRAINT,),
     ),
     **dict.fromkeys(
         (
@@ -246,15 +254,15 @@ _PROCEDURES: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
             "@show vector index info",
             "vector_search.show_index_info",
         ),
-        (_P.SHOW_INDEX,),
+        (_Action.SHOW_INDEX,),
     ),
     **dict.fromkeys(
         ("@show constraints", "@show constraints (cypher 25)", "@show constraint info"),
-        (_P.SHOW_CONSTRAINT,),
+        (_Action.SHOW_CONSTRAINT,),
     ),
     **dict.fromkeys(
         ("@show schema info", "@show dump", "apoc.schema.nodes", "apoc.schema.relationships"),
-        (_P.SHOW_INDEX, _P.SHOW_CONSTRAINT),
+        (_Action.SHOW_INDEX, _Action.SHOW_CONSTRAINT),
     ),
 }
 
@@ -266,10 +274,10 @@ def rights_for(prepared: Prepared) -> tuple[Demand, ...]:
     if prepared.kind == "schema":
         command = prepared.schema_command
         if command.target == GRAPH_TYPE:
-            return tuple((action, "") for action in _GRAPH_TYPE[command.action])
+            return tuple((action, "") for action in _GRAPH_TYPE_ACTIONS[command.action])
         if command.target == "ttl":
-            return ((_P.TTL_MANAGEMENT, ""),)
-        return ((_SCHEMA.get((command.action, command.target), Right.SCHEMA), ""),)
+            return ((_Action.TTL_MANAGEMENT, ""),)
+        return ((_SCHEMA_ACTIONS.get((command.action, command.target), Right.SCHEMA), ""),)
     shape = prepared.shape
     if not (shape.analysed.calls or shape.analysed.functions):
         return _KINDS[prepared.kind]
@@ -285,10 +293,14 @@ def actions_for(need: Right | PrivilegeAction, name: str) -> list[tuple[Privileg
 
     The name is empty for a privilege that does not apply to one procedure or function.
     """
-    own = (need,) if isinstance(need, PrivilegeAction) else _PROCEDURES.get(name, _RIGHTS[need])
-    actions = [(action, "") for action in (_P.ACCESS, *own)]
+    own = (
+        (need,)
+        if isinstance(need, PrivilegeAction)
+        else _ACTIONS_BY_PROCEDURE.get(name, _ACTIONS_BY_RIGHT[need])
+    )
+    actions = [(action, "") for action in (_Action.ACCESS, *own)]
     if name.endswith(FUNCTION_SUFFIX):
-        actions.append((_P.EXECUTE_FUNCTION, name.removesuffix(FUNCTION_SUFFIX)))
+        actions.append((_Action.EXECUTE_FUNCTION, name.removesuffix(FUNCTION_SUFFIX)))
     elif name and " " not in name:  # other names stand for clauses, such as "@load csv"
-        actions.append((_P.EXECUTE_PROCEDURE, name.removeprefix("@")))
+        actions.append((_Action.EXECUTE_PROCEDURE, name.removeprefix("@")))
     return actions

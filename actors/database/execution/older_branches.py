@@ -68,7 +68,7 @@ def check_branch(transaction: OpenTransaction, restrictions: Restrictions) -> No
     if _has_lost_hidden(branch.record, *roots, restrictions) or hidden_since.has_hidden_since(
         *roots, restrictions
     ):
-        raise _needs_past(branch.record)
+        raise _needs_read_past_error(branch.record)
     if view is not None:
         branch.checked_users = view.index, checked_restrictions | {restrictions}
 
@@ -82,12 +82,12 @@ def check_merge(
     """Raise ``GraphError`` if conflicts may show or restore what was hidden and then deleted."""
     if _has_lost_hidden(branch, sides.base, sides.parent, restrictions):
         if plan().conflict_count:
-            raise _needs_past(branch)
+            raise _needs_read_past_error(branch)
     elif hidden_since.has_hidden_since(sides.base, sides.parent, restrictions):
         planned = plan()
         is_cut = len(planned.conflicts) < planned.conflict_count
         if is_cut or conflicts.Reason.DELETED_IN_PARENT in {c.reason for c in planned.conflicts}:
-            raise _needs_past(branch)
+            raise _needs_read_past_error(branch)
 
 
 def _has_lost_hidden(
@@ -100,7 +100,7 @@ def _has_lost_hidden(
     return not tested.isdisjoint(branch.hidden_by)
 
 
-def _needs_past(branch: DatabaseRecord) -> GraphError:
+def _needs_read_past_error(branch: DatabaseRecord) -> GraphError:
     return GraphError(
         ErrorText(
             f"The branch '{branch.name}' may still have data that '{branch.parent_names[0]}' has "

@@ -39,8 +39,10 @@ class OpenTransactions:
         self._send = send
         self._mutex = threading.Lock()
         self._open: dict[tuple[int, int], OpenTransaction] = {}
-        self._of_client: dict[tuple[int, int], list[OpenTransaction]] = {}  # by gateway, connection
-        self._room = 0  # so many explicit transactions may start before they are counted again
+        # Keyed by gateway and connection.
+        self._by_connection: dict[tuple[int, int], list[OpenTransaction]] = {}
+        # So many explicit transactions may start before they are counted again.
+        self._starts_before_recount = 0
         self._cursors: dict[tuple[int, int], ResultCursor] = {}
         # The reasons for recent timeouts and evictions of transactions and cursors, kept for their
         # clients' next requests.
@@ -68,7 +70,7 @@ class OpenTransactions:
             self.check_room(transaction)
         with self._mutex:
             self._open[key] = context.transaction = transaction
-            self._of_client.setdefault((context.gateway, request.connection), []).append(
+            self._by_connection.setdefault((context.gateway, request.connection), []).append(
                 transaction
             )
         return transaction
@@ -80,15 +82,18 @@ class OpenTransactions:
         go up to twice the limit.
         """
         limit = limits.TRANSACTIONS_MAX
-        self._room -= 1
-        if self._room >= 0:
+        self._starts_before_recount -= 1
+        if self._starts_before_recount >= 0:
             return
         started = [
             one.database for one in self.all() if one.work is not None and not one.autocommit
         ]
-        self._room = limit - len(started) - 1
+        self._starts_before_recount = limit - len(started) - 1
         # A database is busy if it has a large share of the transactions, and then gets no reserve.
-        is_busy = self._room < 0 and started.count(new.database) * limits.RESERVE_PARTS >= limit
+        is_busy = (
+            self._starts_before_recount < 0
+            and started.count(new.database) * limits.RESERVE_PARTS >= limit
+        )
         if len(started) >= (limit if is_busy else 2 * limit):
             raise no_room(
                 f"This server has {limit} open transactions, which is the limit. Commit or roll "
@@ -192,9 +197,9 @@ class OpenTransactions:
             if self._open.get(key) is transaction:
                 del self._open[key]
                 client = transaction.gateway, transaction.request.connection
-                self._of_client[client].remove(transaction)
-                if not self._of_client[client]:
-                    del self._of_client[client]
+                self._by_connection[client].remove(transaction)
+                if not self._by_connection[client]:
+                    del self._by_connection[client]
                 for identity in transaction.cursors:
                     self._cursors.pop((transaction.gateway, identity), None)
         # Break the reference cycle through these objects' limits, which would keep the
@@ -208,7 +213,7 @@ class OpenTransactions:
         if connection is None:
             to_close = [one for one in self.all() if one.gateway == gateway]
         else:
-            to_close = list(self._of_client.get((gateway, connection), ()))
+            to_close = list(self._by_connection.get((gateway, connection), ()))
         for transaction in to_close:
             self.close(transaction, terminated)
 

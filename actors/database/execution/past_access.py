@@ -38,7 +38,7 @@ _CLIENTS_NAMED_MAX: Final = 10
 _METADATA_CHARS_MAX: Final = 200
 
 
-class _Listed(NamedTuple):
+class _ListedState(NamedTuple):
     """A state, or the consecutive states of one load."""
 
     # The fields are: 0 time, 1 bookmark, 2 previous bookmark (None for the oldest state), 3 nodes,
@@ -54,12 +54,12 @@ class _Listed(NamedTuple):
         is_load = len(loads) == 1 and None not in loads and self.row[2] is not None
         return (loads, self.reverted_by) if is_load else self.row[1]
 
-    def joined(self, earlier: _Listed) -> _Listed:
+    def joined(self, earlier: _ListedState) -> _ListedState:
         """Combine this state with the ``earlier`` one of the same load into one row."""
         changes = map(sum, zip(self.row[5:], earlier.row[5:], strict=True))
         row = *self.row[:2], earlier.row[2], *self.row[3:5], *changes
         commits = sum(count for _, count in (*self.authors, *earlier.authors))
-        return _Listed(row, [(self.authors[0][0], commits)], self.reverted_by)
+        return _ListedState(row, [(self.authors[0][0], commits)], self.reverted_by)
 
 
 class PastAccess(NamedTuple):
@@ -73,24 +73,24 @@ class PastAccess(NamedTuple):
 
     def states(self, *, with_authors: bool, with_reverts: bool) -> Iterator[tuple[Any, ...]]:
         """Yield the rows of ``rayft.past.states``: one for each state or load, or each author."""
-        for _, states in groupby(self._listed(with_reverts), lambda state: state.load):
-            row, authors, reverted_by = reduce(_Listed.joined, states)
+        for _, states in groupby(self._listed_states(with_reverts), lambda state: state.load):
+            row, authors, reverted_by = reduce(_ListedState.joined, states)
             if row[2] and authors and not any(commits for _, commits in authors):
                 continue  # a refresh that has only confirmed rows
             authors = authors if with_authors else []
             visible = [pair for pair in authors if self._may_see(pair[0])]
             for author, commits in visible:
-                yield *row, *self._described(author), commits, reverted_by
+                yield *row, *self._author_columns(author), commits, reverted_by
             if not visible or len(visible) < len(authors):
                 yield *row, *_UNKNOWN, reverted_by
 
-    def _listed(self, with_reverts: bool) -> Iterator[_Listed]:
+    def _listed_states(self, with_reverts: bool) -> Iterator[_ListedState]:
         window = self.window
         undoings = Undoings(window)
         for mark, row, encoded in listed_states(window):
             undoer = undoings.visit(mark, encoded).undone_by if with_reverts else None
             reverted_by = None if undoer is None else window.past.bookmark(undoer, window.group)
-            yield _Listed(row, decode_authors(encoded), reverted_by)
+            yield _ListedState(row, decode_authors(encoded), reverted_by)
 
     def root_at(self, state: object, present: Root, check: Callable[[], None]) -> Root:
         """Find or build the graph of a state that a client names. Raises ``GraphError``."""
@@ -124,13 +124,13 @@ class PastAccess(NamedTuple):
         if not unknown and len({_client_of(author) for author in authors}) <= 1:
             return []
         visible = [pair for pair in authors.most_common() if self._may_see(pair[0])]
-        lines = [self._line(*pair) for pair in visible[:_CLIENTS_NAMED_MAX]]
+        lines = [self._describe_client(*pair) for pair in visible[:_CLIENTS_NAMED_MAX]]
         if len(lines) < len(visible):
             lines.append(f"commits of {len(visible) - len(lines):,} further clients")
         if len(visible) < len(authors):
             lines.append("commits whose authors are hidden from this user")
         if unknown:
-            lines.append(f"{_counted(unknown, 'state')} whose authors were not recorded")
+            lines.append(f"{_with_plural(unknown, 'state')} whose authors were not recorded")
         return lines
 
     def _may_see(self, author: Author) -> bool:
@@ -146,17 +146,17 @@ class PastAccess(NamedTuple):
         may_watch = guard.may(request, PrivilegeAction.SHOW_TRANSACTION, record, name)
         return may_watch or guard.may(request, PrivilegeAction.READ_CHANGES, record)
 
-    def _described(self, author: Author) -> tuple[str | None, Any, dict[str, Any], str | None]:
+    def _author_columns(self, author: Author) -> tuple[str | None, Any, dict[str, Any], str | None]:
         """The columns ``user``, ``operation``, ``metadata`` and ``connection``."""
         metadata = client_metadata(author.metadata)
         operation = metadata.pop(OPERATION, "ttl" if "rayft.ttl" in metadata else None)
         user = self.guard.users.name_of(author.identity)
         return user or None, operation, metadata, author.connection or None
 
-    def _line(self, author: Author, commits: int) -> str:
-        user, operation, metadata, connection = self._described(author)
+    def _describe_client(self, author: Author, commits: int) -> str:
+        user, operation, metadata, connection = self._author_columns(author)
         parts = [
-            _counted(commits, "commit") if commits else "confirmed rows",
+            _with_plural(commits, "commit") if commits else "confirmed rows",
             operation and f"({operation})",
             user and f"by {shown(user)}",
             f"with the metadata {shown(metadata):.{_METADATA_CHARS_MAX}}" if metadata else "",
@@ -179,5 +179,5 @@ def _load_of(author: Author) -> tuple[str, str] | None:
     return (author.identity, shown(metadata.get(JOB))) if LOAD in metadata else None
 
 
-def _counted(count: int, noun: str) -> str:
+def _with_plural(count: int, noun: str) -> str:
     return f"{count:,} {noun}{'s' * (count != 1)}"

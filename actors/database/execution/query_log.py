@@ -8,6 +8,9 @@ the time that a client takes between them does not count.
 No user data is recorded. Literals in query texts are masked, a plan shows only operators and names,
 parameters and error messages are left out, and a text that could not be prepared is not shown at
 all: it may be a misspelled command with a password that lacks its quotes.
+
+For example, ``MATCH (n {id: 7}) RETURN n`` and ``MATCH (n {id: 8}) RETURN n`` have the same masked
+text. In one database they add to the same ``TextTotals``.
 """
 
 import threading
@@ -80,7 +83,7 @@ class TextTotals(Totals, gc=False):
     def examine_if_long(self, shape: Shape, root: Root, run_seconds: float) -> None:
         """Store the plan and index advice if a run that bypasses ``QueryLog.record`` was slow."""
         if run_seconds >= _EXAMINED_SECONDS:
-            _examine(self, shape, root)
+            _store_plan_and_advice(self, shape, root)
 
 
 class _LoggedCall(Struct):
@@ -117,7 +120,7 @@ class QueryLog:
         self._lock = threading.Lock()
         self._entries: dict[tuple[int, str], TextTotals] = {}  # by database number and text
         # The statements with unread rows, keyed by gateway and cursor id.
-        self._unread: dict[tuple[int, int], _LoggedCall] = {}
+        self._unread_calls: dict[tuple[int, int], _LoggedCall] = {}
         self._second_began = 0.0
         self._lines: dict[str, int] = {}  # the lines logged in the current second, by outcome
 
@@ -136,7 +139,7 @@ class QueryLog:
             query = "COMMIT"
         else:
             if type(request) is Pull or type(request) is Discard:
-                call = self._unread.pop((context.gateway, request.cursor), None)
+                call = self._unread_calls.pop((context.gateway, request.cursor), None)
                 if call is not None:
                     self._add(call, context, reply, now)
             return
@@ -160,12 +163,12 @@ class QueryLog:
 
     def sweep(self, now: float) -> None:
         """Finish the statements whose results were abandoned, and report dropped log lines."""
-        for key, call in self._unread.copy().items():
+        for key, call in self._unread_calls.copy().items():
             transaction = call.context.transaction
             assert transaction is not None, "a cursor belongs to one"
-            if transaction.stage in ENDED and self._unread.pop(key, None) is not None:
+            if transaction.stage in ENDED and self._unread_calls.pop(key, None) is not None:
                 code = "" if (reason := transaction.aborted) is None else reason().code
-                self._finish(call, code if code == codes.TRANSACTION_TERMINATED else "")
+                self._finish_call(call, code if code == codes.TRANSACTION_TERMINATED else "")
         if now - self._second_began >= 1:
             with self._lock:
                 lines = self._lines
@@ -220,7 +223,7 @@ class QueryLog:
         with self._lock:
             self.read_seconds += read_seconds
             for number, reported in totals:
-                entry = self._entry(number, reported.query)
+                entry = self._totals_for(number, reported.query)
                 for name in ("calls", "failures", "slow_calls", "rows", "seconds", "wait_seconds"):
                     setattr(entry, name, getattr(entry, name) + getattr(reported, name))
                 entry.max_seconds = max(entry.max_seconds, reported.max_seconds)
@@ -244,17 +247,19 @@ class QueryLog:
             call.memory_bytes = max(call.memory_bytes, transaction.peak_bytes)
             transaction.peak_bytes = 0
         if reply.status in (Status.MORE, Status.PARTIAL):
-            self._unread[call.context.gateway, call.context.request.id] = call
+            self._unread_calls[call.context.gateway, call.context.request.id] = call
         else:
-            self._finish(call, reply.head.decode() if reply.status is Status.FAILED else "")
+            self._finish_call(call, reply.head.decode() if reply.status is Status.FAILED else "")
 
-    def _finish(self, call: _LoggedCall, code: str) -> None:
+    def _finish_call(self, call: _LoggedCall, code: str) -> None:
         """Count a statement that has ended, and log it if it is slow or has an error code."""
         context = call.context
         query = call.query
         is_slow = call.seconds >= self._slow_seconds
         with self._lock:
-            entry = self._entry(context.database.record.number, query) if query else TextTotals("")
+            entry = (
+                self._totals_for(context.database.record.number, query) if query else TextTotals("")
+            )
             entry.calls += 1
             entry.failures += bool(code)
             entry.slow_calls += is_slow
@@ -264,11 +269,11 @@ class QueryLog:
             entry.max_seconds = max(entry.max_seconds, call.seconds)
             entry.max_memory_bytes = max(entry.max_memory_bytes, call.memory_bytes)
         if context.prepared and (call.run_seconds >= _EXAMINED_SECONDS or is_slow):
-            _examine(entry, context.prepared.shape, _root_of(context))
+            _store_plan_and_advice(entry, context.prepared.shape, _root_of(context))
         if is_slow or code:
             self._log(call, entry, code)
 
-    def _entry(self, number: int, query: str) -> TextTotals:
+    def _totals_for(self, number: int, query: str) -> TextTotals:
         """Get or create the totals of a text, evicting the cheapest ones. The lock is held."""
         entries = self._entries
         key = (number, query)
@@ -311,7 +316,7 @@ class QueryLog:
         )
 
 
-def _examine(entry: TextTotals, shape: Shape, root: Root | None) -> None:
+def _store_plan_and_advice(entry: TextTotals, shape: Shape, root: Root | None) -> None:
     """Store a statement's plan in its entry if that has changed, with the advice on indexes."""
     if root is None or not isinstance(shape.statement, Query):
         return
@@ -320,7 +325,8 @@ def _examine(entry: TextTotals, shape: Shape, root: Root | None) -> None:
         variants = supervised(refuse_long_planning, partial(shape.variants, root, None))
         if id(plan := variants.current.plan) == entry.plan_identity:
             return
-        entry.plan_identity, entry.plan = id(plan), outline(plan)[:_PLAN_CHARS_MAX]
+        entry.plan_identity = id(plan)
+        entry.plan = outline(plan)[:_PLAN_CHARS_MAX]
         # Advice costs a further plan, and runs may switch between variants all the time.
         if id(variants) != entry.advice_identity:
             entry.advice_identity = id(variants) if may_need_index(plan) else 0

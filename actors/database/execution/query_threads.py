@@ -87,7 +87,7 @@ class _QueryThread(Struct, eq=False):
     owed: float = 0.0  # the seconds for which the task may still give way
 
 
-class _Look(NamedTuple):
+class _Observation(NamedTuple):
     """The watcher's latest observation of the task that is running."""
 
     job: LongJob[Task]
@@ -95,7 +95,7 @@ class _Look(NamedTuple):
     process_cpu: float
     cpu: float  # the task's processor time, or the process's where that cannot be read
 
-    def has_slept_since(self, earlier: _Look) -> bool:
+    def has_slept_since(self, earlier: _Observation) -> bool:
         """Whether the process was idle for at least twice as long as the task has computed."""
         idle = self.at - earlier.at - (self.process_cpu - earlier.process_cpu)
         return self.job is earlier.job and 2 * (self.cpu - earlier.cpu) <= max(idle, 0.0)
@@ -113,7 +113,7 @@ def checkpoint() -> None:
     thread = _current.thread
     if thread is not None and (job := thread.job) is not None:
         if server_clock() >= thread.look_at:
-            thread.pool._look(thread, job)
+            thread.pool._check_turn(thread, job)
         if job.used >= SLICE_SECONDS:
             thread.pool._give_way(thread, job)
 
@@ -188,7 +188,7 @@ class QueryThreads:
         with self._lock:
             now = server_clock()
             self._queue.add(task if isinstance(task, QueryTask) else QueryTask(task), now)
-            self._assign(now)
+            self._assign_turn(now)
 
     def pause(self, seconds: float) -> None:
         """Let a throttled job sleep, and then give way for at most as long again."""
@@ -216,11 +216,11 @@ class QueryThreads:
 
     # ----------------------------------------------------------------- turns; the lock is held
 
-    def _assign(self, now: float) -> None:
+    def _assign_turn(self, now: float) -> None:
         """Give the turn to the task that should have it, and wake the watcher if others wait."""
         thread = None
         while thread is None and (job := self._queue.next(now)) is not None:
-            thread = self._running.get(job) or self._begin(job)
+            thread = self._running.get(job) or self._hand_to_thread(job)
         if thread is not self._holder:
             if self._holder is not None:
                 self._holder.look_at = 0.0
@@ -234,14 +234,15 @@ class QueryThreads:
     def _needs_watcher(self) -> bool:
         return bool(self._unstarted) or (self._holder is not None and self._queue.contenders > 1)
 
-    def _begin(self, job: LongJob[Task]) -> _QueryThread | None:
+    def _hand_to_thread(self, job: LongJob[Task]) -> _QueryThread | None:
         """Hand a job to an idle or new thread. Without one, the job is put aside to retry."""
         thread = self._idle.pop() if self._idle else self._new_thread()
         if thread is None:
             self._queue.sleep(job)
             self._unstarted.append(job)
             return None
-        thread.job, thread.began_at = job, server_clock()
+        thread.job = job
+        thread.began_at = server_clock()
         self._running[job] = thread
         thread.called.release()
         return thread
@@ -249,20 +250,20 @@ class QueryThreads:
     def _new_thread(self) -> _QueryThread | None:
         thread = _QueryThread(self)
         try:
-            new_thread("query", lambda: self._serve(thread)).start()
+            new_thread("query", lambda: self._thread_loop(thread)).start()
         except RuntimeError:  # the operating system allows no more threads
             return None
         return thread
 
     def _charge(self, thread: _QueryThread, job: LongJob[Task], cpu: float, now: float) -> None:
         """Tell the queue the time that a task has used, and begin a new slice if one ended."""
-        seconds = self._uncharged(thread, job, cpu)
+        seconds = self._take_used_seconds(thread, job, cpu)
         ends_slice = cpu >= thread.slice_cpu
         self._queue.charge(job, seconds, now, ends_slice=ends_slice)
         if ends_slice:
             thread.slice_cpu = cpu + SLICE_SECONDS * (4 if job.used >= LONG_SLICES_SECONDS else 1)
 
-    def _uncharged(self, thread: _QueryThread, job: LongJob[Task], cpu: float) -> float:
+    def _take_used_seconds(self, thread: _QueryThread, job: LongJob[Task], cpu: float) -> float:
         """Return the time that a task has used since the last call, and record it as usage."""
         seconds = max(cpu - thread.charged_cpu, 0.0)
         thread.charged_cpu += seconds
@@ -271,7 +272,7 @@ class QueryThreads:
 
     def _put_to_sleep(self, job: LongJob[Task], now: float) -> None:
         self._queue.sleep(job)
-        self._assign(now)
+        self._assign_turn(now)
 
     def _watch(self) -> None:
         """Pass the turn on if its holder sleeps or is in a long call, and drop abandoned tasks."""
@@ -284,23 +285,24 @@ class QueryThreads:
                     self._queue.sweep(now)
                     self._retry_unstarted(now)
                 seen = self._check_holder(seen, now)
-                self._assign(now)
-                self._is_watching, job = self._needs_watcher(), self._holder and self._holder.job
+                self._assign_turn(now)
+                self._is_watching = self._needs_watcher()
+                job = self._holder and self._holder.job
                 seconds = WATCH_SECONDS if job and job.level else FIRST_WATCH_SECONDS
                 self._changed.wait(seconds if self._is_watching else None)
 
-    def _check_holder(self, seen: _Look | None, now: float) -> _Look | None:
+    def _check_holder(self, seen: _Observation | None, now: float) -> _Observation | None:
         """Act on the holder's progress since the look ``seen``, and return this look."""
         thread = self._holder
         if thread is None or not thread.is_active or (job := thread.job) is None:
             return None
-        look = _look_at(thread, job)
+        look = _observe(thread, job)
         # Asking for its state lets the thread run, so its time is read again afterwards.
         if (
             seen is not None
             and look.has_slept_since(seen)
             and not _waits_for_core(thread)
-            and _look_at(thread, job).has_slept_since(seen)
+            and _observe(thread, job).has_slept_since(seen)
         ):
             self._queue.sleep(job)
         elif thread.clock_id is None:
@@ -316,9 +318,10 @@ class QueryThreads:
 
     # ----------------------------------------------------------------- in a query thread
 
-    def _serve(self, thread: _QueryThread) -> None:
+    def _thread_loop(self, thread: _QueryThread) -> None:
         """The main loop of a query thread: run the jobs that it is given, and exit when idle."""
-        _current.thread, thread.native_id = thread, threading.get_native_id()
+        _current.thread = thread
+        thread.native_id = threading.get_native_id()
         if hasattr(time, "pthread_getcpuclockid"):
             thread.clock_id = time.pthread_getcpuclockid(threading.get_ident())
         while True:
@@ -345,10 +348,11 @@ class QueryThreads:
             job.work()
         except BaseException as error:
             self._on_failure(error)
-        job.work, cpu = _nothing, time.thread_time()  # the watcher may keep the job for a while
+        cpu = time.thread_time()
+        job.work = _nothing  # the watcher may keep the job for a while
         with self._lock:
             now = server_clock()
-            self._queue.end(job, self._uncharged(thread, job, cpu), now)
+            self._queue.end(job, self._take_used_seconds(thread, job, cpu), now)
             del self._running[job]
             thread.job = None
             thread.is_active = False
@@ -356,9 +360,9 @@ class QueryThreads:
             # Become idle first, so that this same thread gets the next task.
             self._idle.append(thread)
             self._retry_unstarted(now)
-            self._assign(now)
+            self._assign_turn(now)
 
-    def _look(self, thread: _QueryThread, job: LongJob[Task]) -> None:
+    def _check_turn(self, thread: _QueryThread, job: LongJob[Task]) -> None:
         """Charge the calling task's time, and wait if the turn has passed to another task."""
         now = server_clock()
         cpu = time.thread_time()
@@ -369,7 +373,7 @@ class QueryThreads:
             self._charge(thread, job, cpu, now)
             if job.is_asleep:
                 self._queue.wake(job, now)
-            self._assign(now)
+            self._assign_turn(now)
             thread.is_active = job.is_asleep or self._holder is thread
             thread.look_at = now + thread.slice_cpu - cpu
             thread.looked_at = now
@@ -393,7 +397,8 @@ class QueryThreads:
         thread.is_active = False
         slept = self._await_loop(owed)
         thread.is_active = True
-        thread.counted_cpu, thread.owed = cpu, max(owed - slept, 0.0)
+        thread.counted_cpu = cpu
+        thread.owed = max(owed - slept, 0.0)
         thread.waited += slept
 
 
@@ -402,12 +407,12 @@ def _is_long(thread: _QueryThread, now: float) -> bool:
     return job is not None and (job.used >= SLICE_SECONDS or now - thread.began_at > LONG_SECONDS)
 
 
-def _look_at(thread: _QueryThread, job: LongJob[Task]) -> _Look:
+def _observe(thread: _QueryThread, job: LongJob[Task]) -> _Observation:
     """Read the processor time of a task and of the whole process."""
     process_cpu = time.process_time()
     clock_id = thread.clock_id
     cpu = process_cpu if clock_id is None else time.clock_gettime(clock_id)
-    return _Look(job, server_clock(), process_cpu, cpu)
+    return _Observation(job, server_clock(), process_cpu, cpu)
 
 
 def _waits_for_core(thread: _QueryThread) -> bool:

@@ -6,6 +6,14 @@ from, so it shows one state of the graph however late it is read.
 A reply's ``head`` is the answer to RUN, its ``body`` has the rows, and its ``tail`` is the summary.
 Its status is DONE after the last row, MORE if it has all the rows that were asked for and others
 may follow, and PARTIAL if it was cut short by its size or by an error.
+
+For example, a client runs a statement with 2,500 small rows, and pulls 1,000 at a time::
+
+  first reply    head, rows 1 to 1,000          MORE
+  second reply   rows 1,001 to 2,000            MORE
+  third reply    rows 2,001 to 2,500, tail      DONE
+
+A small result takes one reply from ``whole_reply``, and needs no ``ResultCursor``.
 """
 
 from collections.abc import Callable, Sequence
@@ -80,14 +88,14 @@ class ResultCursor:
         self._index = index
         number = index + context.request.group * INDEXES_PER_GROUP
         self._bookmark = number if context.transaction.autocommit else None
-        self._by_row = by_row
+        self._rerun_by_row = by_row
         self._sent = sent
         # The number of rows in ``_columns``, and the next one to send.
-        self._count = self._position = 0
+        self._chunk_rows = self._position = 0
         self._columns: Sequence[Any] = ()  # lists, or vectors for ``encode_columns``
-        self._given = 0  # how many rows of the result were sent
+        self._sent_count = 0  # how many rows of the result were sent
         self._by_columns = False
-        self._columns_rows = ENCODED_ROWS_MAX  # the rows in the next COLUMNS message
+        self._rows_per_message = ENCODED_ROWS_MAX  # the rows in the next COLUMNS message
         self._has_rows = False
         self._unreadable = False  # the client does not know the type of some value
         self._failure: GraphError | None = None  # an error that follows the rows sent so far
@@ -102,8 +110,10 @@ class ResultCursor:
                 raise
             self._failure = error  # the next PULL reports the error
             reply = Reply(self.id, Status.PARTIAL, self._index)
-        head = _head(tuple(self.result.fields), statement.qid, self._database, statement.dialect)
-        reply.head = frame(head + _ms(clock() - self._started))
+        head = _encode_head(
+            tuple(self.result.fields), statement.qid, self._database, statement.dialect
+        )
+        reply.head = frame(head + _packed_ms(clock() - self._started))
         return reply
 
     def next_reply(
@@ -115,7 +125,7 @@ class ResultCursor:
         sent.
         """
         parts: list[bytes] = []
-        sent_before = self._given
+        sent_before = self._sent_count
         size = 0
         sent = self._sent
         # The transaction was replayed on a newer snapshot, so continue with the new result.
@@ -123,21 +133,23 @@ class ResultCursor:
             self.result = sent.successor
             sent.successor = None
             self._failure = None
-            self._count = self._position = 0
+            self._chunk_rows = self._position = 0
         while rows and not self.finished:
-            taken = self._given - sent_before
+            taken = self._sent_count - sent_before
             if size >= bytes_max and taken != rows:
                 break
             # Fetch the next chunk even if the reply is full, to learn whether the result has ended.
-            if (self._position == self._count and not self._advance(taken)) or taken == rows:
+            if (
+                self._position == self._chunk_rows and not self._fetch_chunk(taken)
+            ) or taken == rows:
                 break
             parts.append(self._encode(rows - taken if rows > 0 else COLUMNS_ROWS_MAX, bytes_max))
             size += len(parts[-1])
-        taken = self._given - sent_before
+        taken = self._sent_count - sent_before
         if sent is not None:
             sent.is_open = not self.finished
             if rows:
-                more = self._position < self._count
+                more = self._position < self._chunk_rows
                 sent.has_more = more if more or self.finished else None
         status = Status.DONE if self.finished else Status.MORE if taken == rows else Status.PARTIAL
         tail = b""
@@ -147,33 +159,39 @@ class ResultCursor:
             summary = _summary(
                 self.result, statement, self._database, bookmark, self._has_rows, self._unreadable
             )
-            tail = frame(summary + _ms(clock() - self._started))
+            tail = frame(summary + _packed_ms(clock() - self._started))
         return Reply(request, status, self._index, taken, b"", b"".join(parts), tail)
 
-    def _advance(self, taken: int) -> bool:
+    def _fetch_chunk(self, taken: int) -> bool:
         """Fetch the next non-empty chunk of rows, and return whether there is one.
 
         If the current reply already has rows (``taken``), an error is deferred to the next reply.
         """
-        self._count = self._position = 0
+        self._chunk_rows = self._position = 0
         self._columns = ()
         try:
             if self._failure is not None:
                 raise self._failure
-            while not self._count:
+            while not self._chunk_rows:
                 if self._by_columns:
-                    self._count, self._columns = self.result.next_vectors(self._columns_rows)
+                    self._chunk_rows, self._columns = self.result.next_vectors(
+                        self._rows_per_message
+                    )
                 else:
-                    self._count, self._columns = next(self.result.chunks())
+                    self._chunk_rows, self._columns = next(self.result.chunks())
         except StopIteration:
             self.finished = True
             return False
         except GraphError as error:
             # An error in the first chunk would hide the rows before it, so run again row by row.
-            if self._by_row is not None and not self._given and isinstance(error, _ROW_ERRORS):
-                self.result = self._by_row()
-                self._by_row = None
-                return self._advance(taken)
+            if (
+                self._rerun_by_row is not None
+                and not self._sent_count
+                and isinstance(error, _ROW_ERRORS)
+            ):
+                self.result = self._rerun_by_row()
+                self._rerun_by_row = None
+                return self._fetch_chunk(taken)
             if not taken:
                 raise
             self._failure = error
@@ -185,17 +203,19 @@ class ResultCursor:
         """Encode up to ``rows`` rows of the current chunk, and advance past them."""
         start = self._position
         dialect = self._dialect
-        rows = min(rows, self._count - start)
-        rows = min(rows, self._columns_rows if self._by_columns else ENCODED_ROWS_MAX)
+        rows = min(rows, self._chunk_rows - start)
+        rows = min(rows, self._rows_per_message if self._by_columns else ENCODED_ROWS_MAX)
         columns = self._columns
-        if rows < self._count:
-            columns = [_cut(column, start, start + rows) for column in columns]
+        if rows < self._chunk_rows:
+            columns = [_slice_column(column, start, start + rows) for column in columns]
         if self._by_columns:
             data = encode_columns(columns, rows, dialect, with_lists=self._statement.reads_lists)
             # Size the next message to fill a reply, or a quarter of a large one, assuming similar
             # rows.
             fitting = rows * max(limits.REPLY_BYTES_MAX, reply_bytes // 4) // len(data)
-            self._columns_rows = min(max(fitting, 1), 4 * self._columns_rows, COLUMNS_ROWS_MAX)
+            self._rows_per_message = min(
+                max(fitting, 1), 4 * self._rows_per_message, COLUMNS_ROWS_MAX
+            )
             if self._sent is not None:
                 self._sent.add_columns(rows, columns)
         else:
@@ -204,8 +224,8 @@ class ResultCursor:
             if self._sent is not None:
                 self._sent.add(rows, data)
         self._position += rows
-        self._given += rows
-        self._by_columns = dialect.columns and self._given >= ROWS_BEFORE_COLUMNS
+        self._sent_count += rows
+        self._by_columns = dialect.columns and self._sent_count >= ROWS_BEFORE_COLUMNS
         return data
 
 
@@ -236,10 +256,10 @@ def whole_reply(
     if count:
         body = encode_records(columns, count, dialect)
         is_unreadable = unreadable(body, dialect)
-    head = _head(result.fields, statement.qid, database, statement.dialect)
+    head = _encode_head(result.fields, statement.qid, database, statement.dialect)
     bookmark = index + request.group * INDEXES_PER_GROUP if autocommit else None
     tail = _summary(result, statement, database, bookmark, count > 0, is_unreadable)
-    ms = _ms(seconds)
+    ms = _packed_ms(seconds)
     return Reply(request.id, _DONE, index, count, frame(head + ms), body, frame(tail + ms))
 
 
@@ -252,23 +272,23 @@ def reply_without_rows(context: RequestContext, index: int, **marks: bool) -> Re
     rows = NO_ROWS if fields else OMITTED
     reply = context.reply(Status.DONE, index)
     summary = _encode_summary("w", database, None, rows, (), dialect, True, marks)
-    reply.head = frame(_head(fields, -1, database, dialect) + _ms(0))
+    reply.head = frame(_encode_head(fields, -1, database, dialect) + _packed_ms(0))
     bookmark = index + context.request.group * INDEXES_PER_GROUP
-    reply.tail = frame(summary + _bookmarked(bookmark) + _ms(0))
+    reply.tail = frame(summary + _bookmark_and_t_last(bookmark) + _packed_ms(0))
     return reply
 
 
-def _cut(column: list[Any] | Vector, start: int, stop: int) -> Any:
+def _slice_column(column: list[Any] | Vector, start: int, stop: int) -> Any:
     return column.slice(start, stop) if isinstance(column, Vector) else column[start:stop]
 
 
-def _ms(seconds: float) -> bytes:
+def _packed_ms(seconds: float) -> bytes:
     """Encode the duration in milliseconds that ends a result's header or summary."""
     return _cached_pack(int(seconds * 1000))
 
 
 @lru_cache(maxsize=_CACHED_MESSAGES_MAX)
-def _head(fields: tuple[str, ...], qid: int, database: str, dialect: int) -> bytes:
+def _encode_head(fields: tuple[str, ...], qid: int, database: str, dialect: int) -> bytes:
     """Encode a result's header, except the final duration, which the caller appends."""
     metadata: dict[str, Any] = {"fields": list(fields)}
     if qid >= 0:
@@ -302,7 +322,7 @@ def _summary(
         bookmark is not None,
         None if plan is None else {"profile" if result.profiled else "plan": plan},
     )
-    return summary if bookmark is None else summary + _bookmarked(bookmark)
+    return summary if bookmark is None else summary + _bookmark_and_t_last(bookmark)
 
 
 def _encode_summary(
@@ -332,7 +352,7 @@ def _encode_summary(
 
 
 @lru_cache(maxsize=2)
-def _bookmarked(index: int) -> bytes:
+def _bookmark_and_t_last(index: int) -> bytes:
     return pack(bookmark_of(index)) + _T_LAST
 
 

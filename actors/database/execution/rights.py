@@ -52,29 +52,29 @@ from rayft.graph.cypher.syntax.privileges import DEFINITIONS, PrivilegeAction, P
 from rayft.graph.errors import ErrorText, GraphError
 from rayft.graph.storage.sources import SourceAccess
 
-_P = PrivilegeAction
+_Action = PrivilegeAction
 # The privileges with which a user who has no ACCESS still finds a database in SHOW DATABASES.
-_SEEING = (
-    _P.ACCESS,
-    _P.START,
-    _P.STOP,
-    _P.BACKUP,
-    _P.CREATE_DATABASE,
-    _P.DROP_DATABASE,
-    _P.ALTER_DATABASE,
-    _P.SET_DATABASE_ACCESS,
-    _P.SET_DATABASE_LANGUAGE,
+_ACTIONS_THAT_SHOW_A_DATABASE = (
+    _Action.ACCESS,
+    _Action.START,
+    _Action.STOP,
+    _Action.BACKUP,
+    _Action.CREATE_DATABASE,
+    _Action.DROP_DATABASE,
+    _Action.ALTER_DATABASE,
+    _Action.SET_DATABASE_ACCESS,
+    _Action.SET_DATABASE_LANGUAGE,
 )
 # The requests of queries, which any user with some privilege may send.
-_OF_QUERIES = frozenset({requests.Begin, requests.Run, requests.Pull, requests.Commit})
+_QUERY_REQUESTS = frozenset({requests.Begin, requests.Run, requests.Pull, requests.Commit})
 # The only requests that an agent may send (``auth/confinement.py``).
-_OF_AGENTS = _OF_QUERIES | {
+_AGENT_REQUESTS = _QUERY_REQUESTS | {
     requests.Discard,
     requests.FindDatabase,
     requests.Settle,
     requests.ShowMyself,
 }
-_ADMITTED_MAX = 50_000
+_PASSED_CHECKS_MAX = 50_000
 
 
 class _Admitted(NamedTuple):
@@ -97,7 +97,7 @@ class _Admitted(NamedTuple):
         return _allowed(self.users.permissions(user), user, database)
 
     def add(self, key: tuple[Any, ...], database: DatabaseRecord | None = None) -> None:
-        if len(self.passed) >= _ADMITTED_MAX:
+        if len(self.passed) >= _PASSED_CHECKS_MAX:
             self.passed.clear()  # cachetools would need a lock between threads
         self.passed[key] = database
 
@@ -134,14 +134,14 @@ class PrivilegeGuard:
             return
         admitted = self._admitted
         who = (request.login, request.token_user, request.impersonated)
-        if who in admitted.passed and type(request) in _OF_QUERIES:
+        if who in admitted.passed and type(request) in _QUERY_REQUESTS:
             return
         users = admitted.users
         for need in needs_of(request):
             if need is OpenTo.GATEWAY:
                 return
             user = self._user(request, users)
-            if user.confinement is not None and type(request) not in _OF_AGENTS:
+            if user.confinement is not None and type(request) not in _AGENT_REQUESTS:
                 raise _not_for_agents("This command", user)
             if need is OpenTo.CLUSTER:
                 raise GraphError(
@@ -157,21 +157,21 @@ class PrivilegeGuard:
             if isinstance(need, PrivilegeAction) and DEFINITIONS[need].scope is PrivilegeScope.DBMS:
                 self.require(request, need)
             elif need is Right.ADMINISTER:
-                self.require(request, _P.ALL_DBMS)
+                self.require(request, _Action.ALL_DBMS)
         if type(request) is requests.BackupLog:
-            self.require_everywhere(request, _P.BACKUP)
+            self.require_everywhere(request, _Action.BACKUP)
         elif type(request) is requests.QueryStatistics:
             # SHOW TRANSACTION on any one database suffices, because the answer omits the databases
             # that the user may not see.
             everywhere = users.permissions(user).everywhere()
-            if not any(allowed.allows(_P.SHOW_TRANSACTION, "") for allowed in everywhere):
-                self.require_everywhere(request, _P.SHOW_TRANSACTION)
+            if not any(allowed.allows(_Action.SHOW_TRANSACTION, "") for allowed in everywhere):
+                self.require_everywhere(request, _Action.SHOW_TRANSACTION)
         elif type(request) is requests.ShowMyself:
             general = users.permissions(user).general
             for name in request.calls:
-                self._require(users, user, general, _P.EXECUTE_PROCEDURE, name, None, name)
+                self._require(users, user, general, _Action.EXECUTE_PROCEDURE, name, None, name)
             for name in request.functions:
-                self._require(users, user, general, _P.EXECUTE_FUNCTION, name, None, name)
+                self._require(users, user, general, _Action.EXECUTE_FUNCTION, name, None, name)
 
     def check_access(self, request: Request, database: DatabaseRecord) -> None:
         """Check that a request's user may send that request to a database."""
@@ -186,7 +186,7 @@ class PrivilegeGuard:
             # before they can change a password or send any command.
             at_home = database.name == DEFAULT_DATABASE or _is_home(self.user(request), database)
             if not (at_home or self.may_see(request, database)):
-                self.require(request, _P.ACCESS, database)
+                self.require(request, _Action.ACCESS, database)
         elif isinstance(need, Right):
             self.authorize(request, database, need)
         elif isinstance(need, PrivilegeAction):
@@ -229,7 +229,7 @@ class PrivilegeGuard:
             if database is not SYSTEM or DEFINITIONS[action].scope is not PrivilegeScope.DATABASE:
                 self._require(users, user, allowed, action, about, database, name)
         if database.is_of_past:
-            self._require(users, user, allowed, _P.READ_PAST, "", database)
+            self._require(users, user, allowed, _Action.READ_PAST, "", database)
         admitted.add(key, database)
 
     def _check_user_code(self, request: Request, name: str) -> None:
@@ -296,30 +296,33 @@ class PrivilegeGuard:
         """
         if database is not None and not _is_open_to(user, database):
             raise _not_for_agents(f"The database '{database.name}'", user)
-        if action is _P.READ_PAST:
+        if action is _Action.READ_PAST:
             if allowed.reads_past:
                 return
-            needs = f"Reading the past needs {_described(action, about, database)}"
+            needs = f"Reading the past needs {_describe_privilege(action, about, database)}"
             reason = "which is denied" if allowed.denies(action) else "since some data is hidden"
             raise _forbidden(f"{needs}, {reason}", user, users)
         if user.confinement is not None and not user.confinement.keeps(action):
-            task = f"{_task(action, called)} needs the privilege {DEFINITIONS[action].words}"
-            raise _not_for_agents(f"{task}, which", user, "--allow_files" * (action is _P.LOAD))
-        if action is _P.WRITE:
+            words = DEFINITIONS[action].words
+            task = f"{_describe_attempt(action, called)} needs the privilege {words}"
+            raise _not_for_agents(
+                f"{task}, which", user, "--allow_files" * (action is _Action.LOAD)
+            )
+        if action is _Action.WRITE:
             if allowed.may_write:
                 return
-        elif action is _P.DELETE:
+        elif action is _Action.DELETE:
             if allowed.deletes_all:
                 return
             raise _forbidden("DROP GRAPH needs DELETE on all of the graph", user, users)
         elif allowed.allows(action, about):
-            if action in RAW_ACTIONS and not (allowed.sees_all and allowed.allows(_P.ACCESS)):
+            if action in RAW_ACTIONS and not (allowed.sees_all and allowed.allows(_Action.ACCESS)):
                 words = DEFINITIONS[action].words
                 needs = f"{words} also needs ACCESS and MATCH {{*}} on all of the graph"
                 raise _forbidden(f"{needs}, without denials", user, users)
             return
-        task = _task(action, called)
-        privilege = _described(action, about, database)
+        task = _describe_attempt(action, called)
+        privilege = _describe_privilege(action, about, database)
         if allowed.denies(action, about):
             raise _forbidden(f"{task} needs {privilege}, which is denied", user, users)
         needs = f"{task} needs the role {_least_role(action)}, or another one with {privilege}"
@@ -361,13 +364,17 @@ class PrivilegeGuard:
             return True
         allowed = self._allowed(request, database)
         for_aliases = type(request) is requests.ShowDatabases and request.for_aliases
-        if for_aliases and (allowed.allows(_P.SHOW_ALIAS) or allowed.denies(_P.SHOW_ALIAS)):
-            return allowed.allows(_P.SHOW_ALIAS)
-        return any(map(allowed.allows, _SEEING))
+        if for_aliases and (
+            allowed.allows(_Action.SHOW_ALIAS) or allowed.denies(_Action.SHOW_ALIAS)
+        ):
+            return allowed.allows(_Action.SHOW_ALIAS)
+        return any(map(allowed.allows, _ACTIONS_THAT_SHOW_A_DATABASE))
 
     def sees_schema(self, request: Request, database: DatabaseRecord) -> bool:
         """Whether a request's user may list the indexes and constraints of a database."""
-        return all(self.may(request, p, database) for p in (_P.SHOW_INDEX, _P.SHOW_CONSTRAINT))
+        return all(
+            self.may(request, p, database) for p in (_Action.SHOW_INDEX, _Action.SHOW_CONSTRAINT)
+        )
 
     def source_access(self, request: Request, database: DatabaseRecord) -> SourceAccess:
         """What a request's user may do with the records of a database's sources.
@@ -389,7 +396,7 @@ class PrivilegeGuard:
 
     def administers(self, request: Request) -> bool:
         """Whether a request's user has ALL DBMS PRIVILEGES."""
-        return self.may(request, _P.ALL_DBMS)
+        return self.may(request, _Action.ALL_DBMS)
 
     def home_database(self, request: Request) -> str:
         """The name of the database to use for this user's requests that do not specify one."""
@@ -464,7 +471,7 @@ class PrivilegeGuard:
                 code=codes.FORBIDDEN,
             )
         if request.login != CLUSTER and (user is None or user.suspended):
-            raise self._invalid(request.login, user)
+            raise self._invalid_login_error(request.login, user)
         if request.impersonated:
             if (confinement := confinement_of(request.impersonated)) is not None:
                 return replace(user or User("", "", CLUSTER), confinement=confinement)
@@ -472,7 +479,7 @@ class PrivilegeGuard:
         assert user is not None, "callers let the cluster's own requests pass"
         return user
 
-    def _invalid(self, login: int, user: User | None) -> Exception:
+    def _invalid_login_error(self, login: int, user: User | None) -> Exception:
         """The error for a login without a valid user.
 
         A login is a log index. If it is newer than this server's state, another server may know it.
@@ -514,7 +521,7 @@ def _impersonated(name: str, asker: User | None, users: Users) -> User:
     if asker is not None:
         if asker.change_required:
             raise _password_expired(asker)
-        if not users.permissions(asker).general.allows(_P.IMPERSONATE, name):
+        if not users.permissions(asker).general.allows(_Action.IMPERSONATE, name):
             needs = f"Impersonating '{name:.100}' needs the privilege IMPERSONATE on the DBMS"
             raise _forbidden(needs, asker, users)
     user = users.named(name)
@@ -614,14 +621,16 @@ def _forbidden(needs: str, user: User, users: Users) -> GraphError:
     )
 
 
-def _task(action: PrivilegeAction, called: str) -> str:
+def _describe_attempt(action: PrivilegeAction, called: str) -> str:
     """Describe the attempted action, as the subject of a sentence."""
-    if called and action is not _P.ACCESS and not called.startswith("@"):
+    if called and action is not _Action.ACCESS and not called.startswith("@"):
         return f"Calling {called.removesuffix(FUNCTION_SUFFIX)}"
-    return {_P.LOAD: "LOAD CSV", _P.WRITE: "Writing to the graph"}.get(action, "This")
+    return {_Action.LOAD: "LOAD CSV", _Action.WRITE: "Writing to the graph"}.get(action, "This")
 
 
-def _described(action: PrivilegeAction, about: str, database: DatabaseRecord | None) -> str:
+def _describe_privilege(
+    action: PrivilegeAction, about: str, database: DatabaseRecord | None
+) -> str:
     definition = DEFINITIONS[action]
     if definition.scope in (PrivilegeScope.DBMS, PrivilegeScope.DATA):
         place = definition.scope.value

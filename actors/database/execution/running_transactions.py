@@ -19,7 +19,7 @@ from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.temporal.values import date_time_of
 
-_P = PrivilegeAction
+_Action = PrivilegeAction
 _QUERY_CHARS_MAX = 10_000
 _STATUS = {
     Stage.BLOCKED: "Blocked",
@@ -37,7 +37,7 @@ def transaction_rows(executor: Executor, asker: Request) -> list[list[Any]]:
     """A row of SHOW TRANSACTIONS for each transaction that the user of ``asker`` may see."""
     return [
         _row(executor, transaction)
-        for transaction in _visible(executor, asker, _P.SHOW_TRANSACTION)
+        for transaction in _visible(executor, asker, _Action.SHOW_TRANSACTION)
     ]
 
 
@@ -46,7 +46,7 @@ def terminate(
 ) -> dict[str, OpenTransaction | None]:
     """Abort the named transactions that ``asker`` may end; map names to transactions or None."""
     by_name: dict[str, OpenTransaction | None] = dict.fromkeys(names)
-    for transaction in _visible(executor, asker, _P.TERMINATE_TRANSACTION):
+    for transaction in _visible(executor, asker, _Action.TERMINATE_TRANSACTION):
         name = transaction.name
         if name in by_name:
             executor.transactions.abort(transaction, terminated)

@@ -12,6 +12,10 @@ The *long lane* is the query threads, in which tasks take turns (``query_threads
 Autocommit writes start in neither lane, but in the state machine's thread, where they block other
 writes. An ``InlineTrial`` stops those that take long there, and they move to the long lane
 (``long_writes.py``).
+
+For example, the reads A and B arrive together. One ``flush`` runs::
+
+  set up A, set up B;  run A, run B;  answer A, answer B;  send both replies
 """
 
 import threading
@@ -51,8 +55,8 @@ Replies = list[tuple[RequestContext, Reply]]
 type Outcome = Reply | Phase | None
 # A phase runs under its transaction's mutex. Its flag says whether it is in the short lane.
 type Phase = Callable[[RequestContext, bool], Outcome]
-_Next = tuple[Phase, RequestContext]
-_Cohort = deque[_Next]
+_PhaseOfRequest = tuple[Phase, RequestContext]
+_Cohort = deque[_PhaseOfRequest]
 
 
 class Scheduler:
@@ -86,16 +90,18 @@ class Scheduler:
         self._cohort_max = COHORT_MAX
         self._is_due = False  # the short lane has been asked for a step
         self._mutex = threading.Lock()  # guards the backlog
-        self._backlog: FairQueue[_Next] = FairQueue()
+        self._backlog: FairQueue[_PhaseOfRequest] = FairQueue()
         self.has_backlog = False
         # The jobs from the backlog that are in the cohort, with their ``run_seconds`` before that.
-        self._admitted: dict[RequestContext, tuple[Job[_Next], float]] = {}
+        self._admitted: dict[RequestContext, tuple[Job[_PhaseOfRequest], float]] = {}
 
     def run(self, phase: Phase, context: RequestContext, short: bool = True) -> None:
         """Queue a request's first phase, in the short lane or else in the long one."""
         if not short:
             task = job_of(QueryTask, None, context)
-            task.work = partial(self._long, partial(self._take_all, task.deadline, phase), context)
+            task.work = partial(
+                self._run_and_reply, partial(self._run_all_phases, task.deadline, phase), context
+            )
             self._run_long(task)
             return
         if self.has_backlog or len(self._waiting) >= self._cohort_max:
@@ -121,7 +127,7 @@ class Scheduler:
 
         Work that ``is_urgent`` waits for no slot, so the caller must limit its amount.
         """
-        task = job_of(QueryTask, partial(self._long, work, context), context)
+        task = job_of(QueryTask, partial(self._run_and_reply, work, context), context)
         task.is_urgent = is_urgent
         self._run_long(task)
 
@@ -142,18 +148,21 @@ class Scheduler:
 
         This is the lane's ``Finish`` callback. It returns a positive delay if requests are left.
         """
-        self._is_due, waiting, replies, began = False, self._waiting, Replies(), self._clock()
+        began = self._clock()
+        self._is_due = False
+        waiting = self._waiting
+        replies = Replies()
         if self.has_backlog and 2 * len(waiting) < self._cohort_max:
             self._admit(began, replies)
         if waiting:
             # The whole step's time is charged to its first request, as a statistical sample.
             sample = waiting[0][1]
-            cohort = self._advance(waiting, replies)
+            cohort = self._run_cohort_phase(waiting, replies)
             while cohort:
-                # ``_advance`` leaves in its argument the requests that it had no time for. They go
-                # first in the next step.
+                # ``_run_cohort_phase`` leaves in its argument the requests that it had no time for.
+                # They go first in the next step.
                 late = cohort
-                cohort = self._advance(cohort, replies)
+                cohort = self._run_cohort_phase(cohort, replies)
                 waiting.extendleft(reversed(late))
             seconds = self._clock() - began
             self._cohort_max = COHORT_MAX if seconds < COHORT_SECONDS else SLOW_COHORT_MAX
@@ -176,7 +185,7 @@ class Scheduler:
             else:
                 replies.append((context, self._refusal(context, now)))
 
-    def _advance(self, cohort: _Cohort, replies: Replies) -> _Cohort:
+    def _run_cohort_phase(self, cohort: _Cohort, replies: Replies) -> _Cohort:
         """Run one phase of each request until time is up; return those with a next phase."""
         following: _Cohort = deque()
         end = self._clock() + self.phase_seconds
@@ -209,7 +218,9 @@ class Scheduler:
         finally:
             context.run_seconds += self._clock() - started
 
-    def _take_all(self, deadline: float, outcome: Outcome, context: RequestContext) -> Reply | None:
+    def _run_all_phases(
+        self, deadline: float, outcome: Outcome, context: RequestContext
+    ) -> Reply | None:
         """Run all remaining phases of a request in this query thread, unless it is overdue."""
         if (now := self._clock()) > deadline:
             return self._refusal(context, now)
@@ -218,7 +229,7 @@ class Scheduler:
             outcome = self._take(outcome, context, False)
         return outcome
 
-    def _long(
+    def _run_and_reply(
         self, work: Callable[[RequestContext], Reply | None], context: RequestContext
     ) -> None:
         """Run a request's work in a query thread, and send its reply."""
@@ -265,7 +276,7 @@ class InlineTrial:
         """Whether the run must stop, because it takes long or its transaction is aborted."""
         if self._transaction.aborted is not None:
             return True
-        self._overran = self._overran or self._is_over()
+        self._overran = self._overran or self._has_used_up_trial()
         return self._overran
 
     def before_rows(self, count: int) -> None:
@@ -278,7 +289,7 @@ class InlineTrial:
                 code=TERMINATED,
             )
 
-    def _is_over(self) -> bool:
+    def _has_used_up_trial(self) -> bool:
         """Whether the write has used up its trial, in elapsed time or in processor time."""
         now = self._runtime.clock()
         # The first call only starts the clock. Most small statements make no second call.

@@ -62,11 +62,11 @@ class SpillFiles:
     def create(self) -> _StatementSpillFile:
         if len(self._open_files()) >= (most := _files_max()):
             remedy = "Run fewer large queries at once" + ", raise `ulimit -n`" * (most < _FILES_MAX)
-            raise _refusal(f"running queries already use {most} temporary files", remedy)
+            raise _cannot_spill_error(f"running queries already use {most} temporary files", remedy)
         try:
             file = _StatementSpillFile(self, tempfile.TemporaryFile(dir=self._directory))  # noqa: SIM115
         except OSError as error:
-            raise _refusal(str(error.strerror)) from error
+            raise _cannot_spill_error(str(error.strerror)) from error
         with self._lock:
             self._files.add(file)
         return file
@@ -91,23 +91,23 @@ class _StatementSpillFile:
         self.is_open = True
 
     @contextmanager
-    def _at(self, offset: int) -> Iterator[IO[bytes]]:
+    def _seek(self, offset: int) -> Iterator[IO[bytes]]:
         try:
             self._file.seek(offset)
             yield self._file
         except OSError as error:
-            raise _refusal(str(error.strerror)) from error
+            raise _cannot_spill_error(str(error.strerror)) from error
         except ValueError:  # the file was closed to free disk space
-            raise _refusal(_IS_FULL) from None
+            raise _cannot_spill_error(_IS_FULL) from None
 
     def append(self, data: bytes, /) -> None:
         if not self._files.has_room(len(data)):
-            raise _refusal(_IS_FULL)
-        with self._at(self.size_bytes) as file:
+            raise _cannot_spill_error(_IS_FULL)
+        with self._seek(self.size_bytes) as file:
             self.size_bytes += file.write(data)
 
     def read(self, offset: int, size_bytes: int, /) -> bytes:
-        with self._at(offset) as file:
+        with self._seek(offset) as file:
             return file.read(size_bytes)
 
     def close(self) -> None:
@@ -141,7 +141,7 @@ def _close(file: IO[bytes]) -> None:
         file.close()
 
 
-def _refusal(reason: str, remedy: str = "Make room on the disk") -> LimitError:
+def _cannot_spill_error(reason: str, remedy: str = "Make room on the disk") -> LimitError:
     return LimitError(
         ErrorText.of_it(
             "The query needs more than its memory budget, and cannot use temporary files: "

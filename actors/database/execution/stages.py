@@ -10,6 +10,9 @@ Any thread may abort or close a transaction, while another one works on it. So a
 current stage does not list is no error: it has come too late, and changes nothing. An abort itself
 comes too late if the state machine has already checked for aborts; EXECUTE then overrides the
 abort.
+
+For example, an explicit transaction with one write goes through BLOCKED, RUNNING, IDLE, RUNNING
+(its COMMIT), EXECUTED and FINISHED.
 """
 
 from enum import IntEnum, auto
@@ -41,25 +44,25 @@ class Event(IntEnum):
     CLOSE = auto()
 
 
-# The transitions of every open transaction. ``_ASKED`` adds those during a request.
-_OPEN: Final = {
+# The transitions of every open transaction. ``_DURING_REQUEST`` adds those during a request.
+_WHILE_OPEN: Final = {
     Event.RUN: Stage.RUNNING,
     Event.EXECUTE: Stage.EXECUTED,
     Event.ABORT: Stage.ABORTED,
     Event.CLOSE: Stage.CLOSED,
 }
-_ASKED: Final = {
-    **_OPEN,
+_DURING_REQUEST: Final = {
+    **_WHILE_OPEN,
     Event.WAIT: Stage.BLOCKED,
     Event.ANSWER: Stage.IDLE,
     Event.ANSWER_UNWRITTEN: Stage.UNWRITTEN,
 }
 # For each stage, the stage to which each accepted event leads.
 MOVES: Final[dict[Stage, dict[Event, Stage]]] = {
-    Stage.BLOCKED: _ASKED,
-    Stage.RUNNING: _ASKED,
-    Stage.IDLE: _OPEN,
-    Stage.UNWRITTEN: _OPEN,
+    Stage.BLOCKED: _DURING_REQUEST,
+    Stage.RUNNING: _DURING_REQUEST,
+    Stage.IDLE: _WHILE_OPEN,
+    Stage.UNWRITTEN: _WHILE_OPEN,
     Stage.ABORTED: {Event.EXECUTE: Stage.EXECUTED, Event.CLOSE: Stage.CLOSED},
     Stage.CLOSED: {Event.EXECUTE: Stage.FINISHED},
     Stage.EXECUTED: {Event.CLOSE: Stage.FINISHED},

@@ -80,7 +80,7 @@ def _none(state: DatabaseState) -> tuple[()]:
 # --------------------------------------------------------------------- deleted values
 
 
-def _captured_changes(state: DatabaseState) -> Iterator[Holder]:
+def _captured_changes_holders(state: DatabaseState) -> Iterator[Holder]:
     if state.root.changes.mode == OFF:
         return
     name = state.record.name
@@ -95,7 +95,7 @@ def _captured_changes(state: DatabaseState) -> Iterator[Holder]:
     yield Holder("captured changes", name, remedy)
 
 
-def _projections(state: DatabaseState) -> Iterator[Holder]:
+def _projection_holders(state: DatabaseState) -> Iterator[Holder]:
     if state.root.projections.entries:
         yield Holder("projections", state.record.name, "Drop them with gds.graph.drop.")
 
@@ -105,7 +105,7 @@ def _trigger_holders(state: DatabaseState) -> Iterator[Holder]:
     where = f" at {source}, which this standby follows" if source else ""  # it refuses writes
     for trigger in state.root.triggers.by_name.values():
         name = f"{state.record.name}: {trigger.name}"
-        alter = _alter(trigger)
+        alter = _alter_trigger_command(trigger)
         if trigger.backlog:
             remedy = (
                 "Its backlog may contain deleted values. Let the trigger catch up, or use "
@@ -135,7 +135,7 @@ def _has_backlog_of(earlier: Trigger, later: DatabaseState) -> bool:
     return trigger is not None and bool(trigger.backlog) and trigger.dequeued < last
 
 
-def _alter(trigger: Trigger) -> str:
+def _alter_trigger_command(trigger: Trigger) -> str:
     return f"ALTER TRIGGER {cypher_name(trigger.name)}"
 
 
@@ -187,7 +187,7 @@ def _why_waiting(state: DatabaseState, trigger: Trigger) -> str:
     if is_used and not (definition.as_invoker or state.has_user(definition.owner)):
         refuses = not (definition.after_commit or state.root.changes.following)
         effect = "refuses writes" if refuses else waits if count else "cannot run"
-        remedy = f"{_alter(trigger)} OWNER TO CURRENT USER"
+        remedy = f"{_alter_trigger_command(trigger)} OWNER TO CURRENT USER"
         return f"{effect}, because its owner is suspended or does not exist ({remedy})"
     if is_stalled(Cause.NO_USER):
         return f"{waits}, because its owner lacks a privilege"
@@ -275,7 +275,7 @@ PARTS: Final = (
         fields=("changes",),
         size_bytes=lambda state: sum([segment.size for segment in state.root.changes.segments]),
         is_pending_data=False,
-        holders=_captured_changes,
+        holders=_captured_changes_holders,
         stuck=_none,
     ),
     # Projections count against ``memoryLimit`` separately from the graph.
@@ -284,7 +284,7 @@ PARTS: Final = (
         fields=("projections",),
         size_bytes=lambda state: state.root.projections.size_bytes,
         is_pending_data=False,
-        holders=_projections,
+        holders=_projection_holders,
         stuck=_none,
     ),
     StatePart(

@@ -10,6 +10,10 @@ Bytecode differs between minor versions of Python. So the leader puts the regist
 versions inside that of its own (``joined_registration``), and each server picks the one that fits.
 
 A generator function becomes a procedure, any other a scalar function.
+
+For example, ``def double(x: int): ...`` is registered as a map with these fields, among others::
+
+  {"name": "double", "procedure": false, "inputs": [["x", "integer"]], "code": <the pickle>}
 """
 
 import hashlib
@@ -38,7 +42,7 @@ from rayft.graph.errors import GraphError
 READER = "graph"
 NAME_BYTES_MAX = 255
 _NAME = re.compile(r"[^\W\d]\w*(?:\.[^\W\d]\w*)*\Z")
-_KINDS = {bool: "boolean", int: "integer", float: "float", str: "string", dict: "map"}
+_CYPHER_TYPES = {bool: "boolean", int: "integer", float: "float", str: "string", dict: "map"}
 _PACKER = Packer()
 # Registered code runs only on servers with the same Python minor version, because bytecode differs
 # between versions.
@@ -112,7 +116,7 @@ def make_registration(
     if right not in rights:
         raise ValueError(f"{right!r} is not a right: use one of {', '.join(rights)}")
     procedure = columns is not None or inspect.isgeneratorfunction(function)
-    inputs, defaults, more, reads = _signature(function, name, procedure)
+    inputs, defaults, more, reads = _inspect_signature(function, name, procedure)
     if columns is None:
         columns = ["value"] if procedure else []
     hints: Mapping[str, Any] = columns if isinstance(columns, Mapping) else {}
@@ -122,7 +126,7 @@ def make_registration(
         "inputs": inputs,
         "more": more,
         "defaults": defaults,
-        "outputs": [[column, _KINDS.get(hints.get(column), "any")] for column in columns],  # type: ignore[arg-type]
+        "outputs": [[column, _CYPHER_TYPES.get(hints.get(column), "any")] for column in columns],  # type: ignore[arg-type]
         "reads": reads,
         "writes": procedure and reads and right == Right.WRITE.value,
         "description": (inspect.getdoc(function) or "").partition("\n")[0],
@@ -130,15 +134,15 @@ def make_registration(
         "source": _source_digest(function),
     }
     if right == Right.READ.value:
-        record["code"] = _code(function)
+        record["code"] = _pickle_function(function)
     else:
         # Store the code under another key. A server of format 3, which does not check this right,
         # then refuses the registration instead of letting everybody call the function.
-        record["restricted"] = {"right": right, "code": _code(function)}
+        record["restricted"] = {"right": right, "code": _pickle_function(function)}
     return name, _PACKER.pack(record)
 
 
-def _signature(
+def _inspect_signature(
     function: Callable[..., Any], name: str, procedure: bool
 ) -> tuple[list[list[str]], list[Any], bool, bool]:
     """Inspect a function: its inputs, defaults, whether it is variadic and reads the graph."""
@@ -158,7 +162,7 @@ def _signature(
         if parameter.kind is parameter.VAR_POSITIONAL and not procedure:
             more = True
         elif parameter.kind in (parameter.POSITIONAL_ONLY, parameter.POSITIONAL_OR_KEYWORD):
-            inputs.append([parameter.name, _KINDS.get(hints.get(parameter.name), "any")])  # type: ignore[arg-type]
+            inputs.append([parameter.name, _CYPHER_TYPES.get(hints.get(parameter.name), "any")])  # type: ignore[arg-type]
             if parameter.default is not parameter.empty:
                 defaults.append(parameter.default)
         elif parameter.default is parameter.empty and parameter.kind is parameter.KEYWORD_ONLY:
@@ -197,7 +201,7 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         return super().reducer_override(plain)
 
 
-def _code(function: Callable[..., Any]) -> bytes:
+def _pickle_function(function: Callable[..., Any]) -> bytes:
     """Pickle a function by value, so that servers need not have its module."""
     module = sys.modules.get(getattr(function, "__module__", None) or "")
     is_users_module = module is not None and "site-packages" not in (
@@ -230,7 +234,7 @@ def read_registration(record: bytes) -> Registration:
     try:
         outer = _unpacked(record)
         value = outer.get("others", {}).get(PYTHON, outer)
-        return _registration(value, outer.get("newest_source", ""))
+        return _to_registration(value, outer.get("newest_source", ""))
     except (KeyError, TypeError, AttributeError, BoltError) as error:
         raise ValueError(
             f"the registration of a user-defined function is damaged: {error!r}"
@@ -260,7 +264,7 @@ def _unpacked(record: bytes) -> dict[str, Any]:
     return dict(unpack(record, 0, RESULTS)[0])
 
 
-def _registration(value: Mapping[str, Any], newest_source: str) -> Registration:
+def _to_registration(value: Mapping[str, Any], newest_source: str) -> Registration:
     body = value.get("restricted") or {"right": Right.READ.value, "code": value["code"]}
     return Registration(
         str(value["name"]),  # not checked, since each Python knows other letters

@@ -25,7 +25,7 @@ class WallClock:
         self._clock = clock
         self._offset: float | None = None  # the accepted wall clock minus the monotonic one
         # Each former offset, with the monotonic time at which it was given up.
-        self._former: tuple[tuple[float, float], ...] = ()
+        self._former_offsets: tuple[tuple[float, float], ...] = ()
 
     @confined_to(MACHINE)
     def stamp_ms(self) -> int:
@@ -38,7 +38,10 @@ class WallClock:
         """Follow the clock's step from now on, and return its size in milliseconds, or 0."""
         step = self._read()[1]
         if step and self._offset is not None:
-            self._former = (*self._former[1 - STEPS_MAX :], (self._offset, self._clock()))
+            self._former_offsets = (
+                *self._former_offsets[1 - STEPS_MAX :],
+                (self._offset, self._clock()),
+            )
             self._offset += step
         return round(step * 1000)
 
@@ -48,15 +51,17 @@ class WallClock:
         Compare a deadline with this, so that a step forward does not cut a lifetime short.
         """
         now = self._clock()
-        offsets = [offset for offset, until in self._former if now - until < within_ms / 1000]
+        offsets = [
+            offset for offset, until in self._former_offsets if now - until < within_ms / 1000
+        ]
         offsets += [] if self._offset is None else [self._offset + SKEW_MS / 1000]
         return int(min([self._time_of_day(), *(now + offset for offset in offsets)]) * 1000)
 
     def time_after(self, step_ms: int) -> int | None:
         """The time by the accepted clock, if its last step had about this size; otherwise None."""
-        if self._offset is None or not self._former:
+        if self._offset is None or not self._former_offsets:
             return None
-        is_same = abs(1000 * (self._offset - self._former[-1][0]) - step_ms) < SKEW_MS
+        is_same = abs(1000 * (self._offset - self._former_offsets[-1][0]) - step_ms) < SKEW_MS
         return int((self._clock() + self._offset) * 1000) if is_same else None
 
     def _read(self) -> tuple[float, float]:

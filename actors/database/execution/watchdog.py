@@ -52,33 +52,33 @@ class Watchdog:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._calls: dict[int, _Watched] = {}  # keyed by thread id
-        self._begun = threading.Event()
+        self._has_calls = threading.Event()
         self._thread: threading.Thread | None = None
 
     def run[T](self, check: Callable[[], None], call: Callable[[], T]) -> T:
         """Run ``call``, and interrupt it with the error that ``check`` raises, if any."""
-        me = threading.get_ident()
+        thread_id = threading.get_ident()
         watched = _Watched(check, sys._getframe())
         try:
             try:
-                self._watch(me, watched)
+                self._watch(thread_id, watched)
                 return call()
             finally:
-                self._release(me, watched)
+                self._release(thread_id, watched)
         except _Stopped:
-            self._release_surely(me, watched)
+            self._release_despite_interrupts(thread_id, watched)
             if watched.reason is None:
                 raise  # the interruption is meant for an enclosing call
             raise watched.reason from None
 
     def unwatched[T](self, call: Callable[[], T]) -> T:
         """Run server code that the user's code has called, with the watchdog suspended."""
-        me = threading.get_ident()
-        watched = self._calls.get(me)
+        thread_id = threading.get_ident()
+        watched = self._calls.get(thread_id)
         if watched is None:
             return call()
         try:
-            self._release(me, watched)
+            self._release(thread_id, watched)
             try:
                 watched.check()
             except Exception as reason:
@@ -88,29 +88,29 @@ class Watchdog:
                 raise _Stopped from None
             return call()
         finally:
-            self._watch(me, watched)
+            self._watch(thread_id, watched)
 
-    def _watch(self, me: int, watched: _Watched) -> None:
-        """Register the call of thread ``me``, and start the watchdog's thread if necessary."""
+    def _watch(self, thread_id: int, watched: _Watched) -> None:
+        """Register a thread's call, and start the watchdog's thread if necessary."""
         with self._lock:
-            self._calls[me] = watched
+            self._calls[thread_id] = watched
             if self._thread is None:
                 self._thread = threading.Thread(target=self._look, name="watchdog", daemon=True)
                 self._thread.start()
-            self._begun.set()  # under the lock, so that the watchdog cannot interrupt ``set``
+            self._has_calls.set()  # under the lock, so that the watchdog cannot interrupt ``set``
 
-    def _release(self, me: int, watched: _Watched) -> None:
-        """Unregister the call of thread ``me``, and withdraw an interruption that is pending."""
+    def _release(self, thread_id: int, watched: _Watched) -> None:
+        """Unregister a thread's call, and withdraw an interruption that is pending."""
         with self._lock:
-            self._calls.pop(me, None)
+            self._calls.pop(thread_id, None)
             if watched.reason is not None:  # an asynchronous exception may be pending
-                _take_back(me)
+                _take_back(thread_id)
 
-    def _release_surely(self, me: int, watched: _Watched) -> None:
+    def _release_despite_interrupts(self, thread_id: int, watched: _Watched) -> None:
         """Like ``_release``, but repeat it if an interruption arrives meanwhile."""
         while True:
             try:
-                self._release(me, watched)
+                self._release(thread_id, watched)
                 return
             except _Stopped:
                 continue
@@ -119,9 +119,9 @@ class Watchdog:
         """The main loop of the watchdog's thread, which sleeps while no call is watched."""
         while True:
             if not self._calls:
-                self._begun.clear()
+                self._has_calls.clear()
                 if not self._calls:
-                    self._begun.wait()
+                    self._has_calls.wait()
             time.sleep(LOOK_SECONDS)
             self.look(time.monotonic())
 
@@ -133,7 +133,7 @@ class Watchdog:
         with self._lock:
             frames = sys._current_frames()
             for thread, watched in list(self._calls.items()):
-                if not _runs(watched.frame, frames.get(thread)):
+                if not _is_on_stack(watched.frame, frames.get(thread)):
                     del self._calls[thread]
                 elif now - watched.raised_at >= AGAIN_SECONDS:
                     try:
@@ -144,18 +144,18 @@ class Watchdog:
                         raise_in_thread(thread, _Stopped)
 
 
-def _take_back(me: int) -> None:
+def _take_back(thread_id: int) -> None:
     """Replace this thread's pending asynchronous exception by another one, and catch that.
 
     Cancelling the exception would leave the interpreter polling for it for ever. That slows all
     threads down.
     """
     with suppress(_TakenBack):
-        raise_in_thread(me, _TakenBack)
+        raise_in_thread(thread_id, _TakenBack)
         time.sleep(0)  # a pending exception is raised by the end of this call
 
 
-def _runs(frame: FrameType, top: FrameType | None) -> bool:
+def _is_on_stack(frame: FrameType, top: FrameType | None) -> bool:
     """Whether a frame is on the stack that ends with ``top``."""
     while top is not None and top is not frame:
         top = top.f_back

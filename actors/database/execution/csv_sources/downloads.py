@@ -37,7 +37,7 @@ class CsvDownloads:
     def __init__(self, hosts: Collection[str], bytes_max: int) -> None:
         self._hosts = hosts
         self._bytes_max = bytes_max
-        self._room = threading.BoundedSemaphore(FILES_MAX)
+        self._download_slots = threading.BoundedSemaphore(FILES_MAX)
 
     @contextmanager
     def open(self, url: str, check: Callable[[], None]) -> Iterator[IO[bytes]]:
@@ -55,7 +55,7 @@ class CsvDownloads:
             "--import_download_limit allows",
             admit=self._admit,
         )
-        if not self._room.acquire(blocking=False):
+        if not self._download_slots.acquire(blocking=False):
             raise DownloadFailed(f"this server is reading {FILES_MAX} downloads; try again later")
         try:
             with tempfile.TemporaryFile(prefix="rayft-load-csv-") as file:
@@ -63,7 +63,7 @@ class CsvDownloads:
                 file.seek(0)
                 yield file
         finally:
-            self._room.release()
+            self._download_slots.release()
 
     def _admit(self, address: Url) -> None:
         """Raise ``DownloadFailed`` unless an address is HTTPS, without a login, and allowed."""
@@ -72,8 +72,9 @@ class CsvDownloads:
         if address.auth is not None:
             raise DownloadFailed("an address cannot contain a login")
         port = HTTPS_PORT if address.port is None else address.port
-        if (place := write_host_port(address.host.strip("[]"), port)) not in self._hosts:
+        if (host_and_port := write_host_port(address.host.strip("[]"), port)) not in self._hosts:
+            host = host_and_port.removesuffix(f":{HTTPS_PORT}")
             raise DownloadFailed(
-                f"the host {place.removesuffix(f':{HTTPS_PORT}')!r} is not among those that the "
-                "operator has allowed with --import_hosts"
+                f"the host {host!r} is not among those that the operator has allowed with "
+                "--import_hosts"
             )

@@ -54,18 +54,19 @@ class CsvFiles:
                     file = stack.enter_context(self._downloads.open(name, check))
                 except OSError as error:
                     _fail(name, str(error))
-                path, ending = name, _ENDINGS.get(file.read(3), "")
+                path = name
+                ending = _ENDINGS.get(file.read(3), "")
                 file.seek(0)
             else:
                 path = self._path(name)
                 file = stack.enter_context(self._open(name, path))
                 ending = path
             if ending.endswith(".zip"):
-                file = _only_member(name, file)
+                file = _open_only_member(name, file)
             elif ending.endswith(".gz"):
                 file = gzip.open(file)  # type: ignore[assignment]  # noqa: SIM115
             text = stack.enter_context(io.TextIOWrapper(file, encoding="utf-8-sig", newline=""))
-            for numbers, lines in _split(name, text, form, check):
+            for numbers, lines in _parse_in_batches(name, text, form, check):
                 yield CsvLines(path, numbers, lines)
 
     def _open(self, name: str, path: str) -> IO[bytes]:
@@ -74,7 +75,9 @@ class CsvFiles:
             # resolved.
             descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC)
         except OSError as error:
-            _fail(name, _WHERE if isinstance(error, FileNotFoundError) else str(error.strerror))
+            _fail(
+                name, _NO_SUCH_FILE if isinstance(error, FileNotFoundError) else str(error.strerror)
+            )
         if not stat.S_ISREG(os.fstat(descriptor).st_mode):
             os.close(descriptor)
             _fail(name, "it is not a file")
@@ -96,13 +99,15 @@ class CsvFiles:
         inside = os.path.realpath(os.path.join(folder, path.lstrip("/")))
         # The absolute path of the file is accepted too.
         if not os.path.exists(inside) and path.startswith("/"):
-            inside = next((p for p in (os.path.realpath(path),) if _is_in(p, folder)), inside)
-        if not _is_in(inside, folder):
+            absolute = os.path.realpath(path)
+            if _is_inside(absolute, folder):
+                inside = absolute
+        if not _is_inside(inside, folder):
             _fail(name, "it is outside of the server's import directory")
         return inside
 
 
-def _split(
+def _parse_in_batches(
     name: str, text: IO[str], form: CsvForm, check: Callable[[], None]
 ) -> Iterator[tuple[list[int], list[list[str]]]]:
     """Parse CSV text, and yield batches of line numbers with those lines' fields."""
@@ -118,7 +123,7 @@ def _split(
                 _fail(name, f"line {line} is too long: it has {LINE_CHARS_MAX} characters or more")
             yield _with_doubled_quotes(piece + rest, form)
 
-    numbers = list[int]()
+    line_numbers = list[int]()
     rows = list[list[str]]()
     chars = 0
     try:
@@ -131,14 +136,19 @@ def _split(
             # Take the good records up to each malformed one, which is skipped or reported. The last
             # pair stands for the end of these records.
             for end, fault in (*records.faults.items(), (len(lines), None)):
-                numbers += lines[start:end]
+                line_numbers += lines[start:end]
                 rows += parsed_rows[start:end]
                 start = end + 1
                 while len(rows) >= LINES or (rows and chars > RECORD_CHARS_MAX):
-                    yield numbers[:LINES], rows[:LINES]
-                    numbers, rows, chars = numbers[LINES:], rows[LINES:], 0
+                    yield line_numbers[:LINES], rows[:LINES]
+                    line_numbers = line_numbers[LINES:]
+                    rows = rows[LINES:]
+                    chars = 0
                 if fault and not form.ignore_bad:
-                    _fail(name, f"line {lines[end]} is not well-formed: {_why(fault, form)}")
+                    _fail(
+                        name,
+                        f"line {lines[end]} is not well-formed: {_describe_fault(fault, form)}",
+                    )
     except BadRecord as error:
         if not (form.ignore_bad and error.is_last):
             _fail(name, f"line {error.line} is not well-formed: {error}")
@@ -147,16 +157,16 @@ def _split(
     except (OSError, EOFError, zlib.error, zipfile.BadZipFile) as error:
         _fail(name, f"it cannot be read after line {lines_read}: {error}")
     if rows:
-        yield numbers, rows
+        yield line_numbers, rows
 
 
-def _why(fault: Fault, form: CsvForm) -> str:
+def _describe_fault(fault: Fault, form: CsvForm) -> str:
     """Describe a malformed line, with advice if it seems to use another delimiter."""
     others = [d for d in DELIMITERS if d != form.delimiter and form.quote + d in fault.rest]
     return f"{fault}. It {delimiter_advice(others[0])}" if others else str(fault)
 
 
-def _only_member(name: str, file: IO[bytes]) -> IO[bytes]:
+def _open_only_member(name: str, file: IO[bytes]) -> IO[bytes]:
     """Open the only file in a ZIP archive."""
     try:
         archive = zipfile.ZipFile(file)
@@ -191,13 +201,13 @@ def _with_doubled_quotes(text: str, form: CsvForm) -> str:
     )
 
 
-_WHERE = (
+_NO_SUCH_FILE = (
     "there is no such file in this server's import directory. The server that executes the query "
     "reads the file. For a query that writes that is the leader, so put the file on all servers"
 )
 
 
-def _is_in(path: str, folder: str) -> bool:
+def _is_inside(path: str, folder: str) -> bool:
     return os.path.commonpath([path, folder]) == folder
 
 

@@ -106,9 +106,8 @@ class Reach:
     def __init__(self) -> None:
         self.count = 0
         self.last_unanchored = 0
-        self.groups: dict[
-            tuple[int, _Types], _AnchorGroup
-        ] = {}  # keyed by hop count and relationship types
+        # Keyed by hop count and relationship types.
+        self.groups: dict[tuple[int, _Types], _AnchorGroup] = {}
         self.touched: set[int] = set()  # existing nodes that the statements changed or connected
         self._reads: dict[object, ReadSet | None] = {}  # a cache by statement shape
 
@@ -151,10 +150,10 @@ class ChangedEntities(NamedTuple):
         Returns None if the schemas differ, or if replaying ``statements`` statements is cheaper.
         """
         # ``diff`` calls ``check`` as it proceeds. It is given up after one call for each statement.
-        chunks = count()
+        check_calls = count()
 
         def check() -> None:
-            if next(chunks) > statements:
+            if next(check_calls) > statements:
                 raise _NotAnalyzable
 
         if old.schema is not new.schema and rules_of(old) != rules_of(new):
@@ -177,7 +176,7 @@ class ChangedEntities(NamedTuple):
         """The number of the last statement that the changes may affect; 0 if there is none."""
         last = reach.last_unanchored
         for (hops, types), group in reach.groups.items():
-            near = self._near(hops, types)
+            near = self._nodes_near(hops, types)
             # Neither state contains the transaction's own writes. So if it has touched a node near
             # a change, the anchors prove nothing, and all statements of the group count as
             # affected.
@@ -186,11 +185,17 @@ class ChangedEntities(NamedTuple):
                 continue
             for key, statement_by_value in group.anchors.items():
                 last = max(
-                    [last, *(statement_by_value.get(value, 0) for value in self._values(near, key))]
+                    [
+                        last,
+                        *(
+                            statement_by_value.get(value, 0)
+                            for value in self._property_values(near, key)
+                        ),
+                    ]
                 )
         return last
 
-    def _near(self, hops: int, types: _Types) -> IntArray | None:
+    def _nodes_near(self, hops: int, types: _Types) -> IntArray | None:
         """The nodes within ``hops`` hops of a changed one; None if there are too many."""
         nodes = self.nodes
         for _ in range(hops):
@@ -203,7 +208,7 @@ class ChangedEntities(NamedTuple):
             nodes = distinct(np.concatenate(parts))
         return nodes
 
-    def _values(self, nodes: IntArray, key: str | None) -> set[Any]:
+    def _property_values(self, nodes: IntArray, key: str | None) -> set[Any]:
         """The values that ``nodes`` have for the property ``key``, in the old or the new state."""
         if key is BY_ID:
             return comparable(nodes.tolist())

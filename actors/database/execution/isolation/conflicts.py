@@ -8,6 +8,11 @@ A conflict key is an integer that encodes one action on one entity, such as "cha
 *version* is a number that grows with the writes to a database. A COMMIT asks
 ``ConflictLog.conflict(since, keys)``, where ``since`` is the version of its snapshot. Keys come as
 a Python set from a small write, and as a sorted array from a bulk write.
+
+For example, version 11 has changed node 7, and ``keys`` says "changed node 7", too::
+
+  log.conflict(10, keys)   # True: the transaction began before that write
+  log.conflict(11, keys)   # False: its snapshot has that write
 """
 
 from bisect import bisect_right
@@ -32,10 +37,10 @@ from rayft.graph.storage.writes.conflict_keys import (
 )
 from rayft.graph.values.vector import IntArray
 
-# The slot (*place*) of a folded key in its table is the entity's id, if that is below
-# ``_OWN_PLACES``. Larger ids and hashes share the ``_SHARED_PLACES`` slots that follow.
-_OWN_PLACES = 2**27
-_SHARED_PLACES = 2**24
+# The slot of a folded key in its table is the entity's id, if that is below
+# ``_OWN_SLOTS``. Larger ids and hashes share the ``_SHARED_SLOTS`` slots that follow.
+_OWN_SLOTS = 2**27
+_SHARED_SLOTS = 2**24
 # A generation's number must fit into one byte. Further batches join the last generation.
 _GENERATIONS_MAX = 255
 
@@ -55,17 +60,17 @@ class _Folded:
         """Add one generation: a batch of keys that were written up to ``version``."""
         self.versions = [*self.versions[:_GENERATIONS_MAX], version]
         for keys in parts:
-            for kind, places in _places(keys):
+            for kind, slots in _slots_by_kind(keys):
                 if kind not in self._tables:
-                    self._tables[kind] = np.zeros(_OWN_PLACES + _SHARED_PLACES, np.uint8)
-                self._tables[kind][places] = len(self.versions) - 1
+                    self._tables[kind] = np.zeros(_OWN_SLOTS + _SHARED_SLOTS, np.uint8)
+                self._tables[kind][slots] = len(self.versions) - 1
 
     def has_later(self, since: int, keys: IntArray) -> bool:
         """Whether a generation that ends after version ``since`` may conflict with ``keys``."""
         later = bisect_right(self.versions, since)
         return any(
-            kind in self._tables and int(self._tables[kind][places].max()) >= later
-            for kind, places in _places(opposite(keys))
+            kind in self._tables and int(self._tables[kind][slots].max()) >= later
+            for kind, slots in _slots_by_kind(opposite(keys))
         )
 
 
@@ -82,7 +87,7 @@ class ConflictLog:
         self._latest: dict[int, int] = {}
         # The (version, keys) pairs of ``_recorded`` whose keys are arrays, oldest first.
         self._arrays: tuple[tuple[int, IntArray], ...] = ()
-        self._newest = 0  # the last version that has written anything
+        self._newest_version = 0  # the last version that has written anything
         self._horizon = 0  # writes up to this version are forgotten
         self._folded: _Folded | None = None
         # The latest write sets themselves, which open transactions apply to catch up.
@@ -94,7 +99,7 @@ class ConflictLog:
             return
         self._recorded.append((version, keys))
         self._size = self._size + len(keys)
-        self._newest = version
+        self._newest_version = version
         if isinstance(keys, set):
             self._latest.update(dict.fromkeys(keys, version))
         else:
@@ -115,7 +120,7 @@ class ConflictLog:
         folded = self._folded or _Folded()
         folded.add(last, [small, *(keys for keys in parts if not isinstance(keys, set))])
         self._folded = folded  # set before the keys are removed, since other threads look for them
-        self._drop(last)
+        self._drop_recorded(last)
 
     def forget(self, version: int) -> None:
         """Forget the keys written up to ``version``.
@@ -125,10 +130,10 @@ class ConflictLog:
         self._horizon = max(self._horizon, version)
         if self._folded is not None and self._folded.versions[-1] <= version:
             self._folded = None
-        self._drop(version)
+        self._drop_recorded(version)
         self.recent.forget(version)
 
-    def _drop(self, version: int) -> None:
+    def _drop_recorded(self, version: int) -> None:
         """Remove the unfolded keys that were written up to ``version``."""
         while self._recorded and self._recorded[0][0] <= version:
             _, keys = self._recorded.popleft()
@@ -159,26 +164,28 @@ class ConflictLog:
 
         The keys of a bulk write, which are an array, are not looked up.
         """
-        if since >= self._newest or not (isinstance(keys, set) and keys):
+        if since >= self._newest_version or not (isinstance(keys, set) and keys):
             return False
         return self.has_later(since, opposites(crossing(keys, changes_only)))
 
     def has_later(self, since: int, keys: ConflictKeys) -> bool:
         """Whether a write after ``since`` that is still recorded conflicts with ``keys``."""
-        if since >= self._newest:
+        if since >= self._newest_version:
             return False
         if not isinstance(keys, set):
             # A bulk write is compared with all later keys at once. The deque is copied because the
             # state machine's thread may change it meanwhile.
             later = takewhile(lambda pair: pair[0] > since, reversed(self._recorded.copy()))
             theirs = [as_array(found) for _, found in later]
-            return bool(theirs) and _meet(np.concatenate(theirs), keys)
-        latest = self._latest
+            return bool(theirs) and _any_conflict(np.concatenate(theirs), keys)
+        version_by_key = self._latest
         arrays = self._arrays
         for key in opposites(keys):
-            if latest.get(key, 0) > since:
+            if version_by_key.get(key, 0) > since:
                 return True
-        return bool(arrays) and any(v > since and _meet(as_array(keys), one) for v, one in arrays)
+        return bool(arrays) and any(
+            v > since and _any_conflict(as_array(keys), one) for v, one in arrays
+        )
 
 
 def write_conflict() -> ConflictError:
@@ -200,15 +207,15 @@ def graph_replaced() -> ConflictError:
     )
 
 
-def _places(keys: IntArray) -> Iterator[tuple[int, IntArray]]:
+def _slots_by_kind(keys: IntArray) -> Iterator[tuple[int, IntArray]]:
     """Group keys by kind, and yield each kind with its keys' slots in a ``_Folded`` table."""
     kinds = keys >> ID_BITS
     ids = keys & (1 << ID_BITS) - 1
-    places = np.where(ids < _OWN_PLACES, ids, _OWN_PLACES + ids % _SHARED_PLACES)
+    slots = np.where(ids < _OWN_SLOTS, ids, _OWN_SLOTS + ids % _SHARED_SLOTS)
     for kind in np.flatnonzero(np.bincount(kinds)).tolist():
-        yield kind, places[kinds == kind]
+        yield kind, slots[kinds == kind]
 
 
-def _meet(keys: IntArray, ascending: IntArray) -> bool:
+def _any_conflict(keys: IntArray, ascending: IntArray) -> bool:
     """Whether any of ``keys`` conflicts with a key of the sorted array ``ascending``."""
     return bool(among(opposite(keys), ascending).any())

@@ -26,6 +26,12 @@ A *key* is a conflict key: an integer for one action on one entity, such as "cha
 *owner* of a lock is a transaction. A *ticket* is a statement's number in the queue; the lowest goes
 first. The queue *stands* if it was long at two sweeps in a row, and is *steady* if its length
 hardly changes.
+
+For example, two transactions change the same node::
+
+  locks.acquire(first, keys, resume_first)     # True: it has the lock
+  locks.acquire(second, keys, resume_second)   # False: it waits
+  locks.release(first)                         # gives second the lock, and calls resume_second
 """
 
 from __future__ import annotations
@@ -56,7 +62,7 @@ _TICKET = attrgetter("ticket")
 # The maximum number of transactions that a deadlock error names.
 _NAMED_MAX = 8
 # The interval, in statements, at which keys that are no longer locked are forgotten.
-_SEEN_TICKETS = 512
+_PREFILTER_TICKETS = 512
 # A shorter queue is always served in order.
 _SURGE_WAITERS_MIN = 8
 # The waiter that is moved to the front stays ahead of this many later statements.
@@ -130,7 +136,7 @@ class WriteLocks:
         # A prefilter that contains at least all keys that are locked or requested. If a statement
         # has no conflict with it, the transactions need not be checked one by one. It is None while
         # there is only one transaction, or while any transaction is large.
-        self._seen: KeySet | None = None
+        self._prefilter: KeySet | None = None
         # The key and the read set of each guard. It is replaced, so readers need no mutex.
         self.guards: dict[Owner, tuple[int, ReadSet]] = {}
 
@@ -168,7 +174,8 @@ class WriteLocks:
                 keys.add({entry.held_up[0]})
             # A new statement draws a ticket, and the previous statement's locks become permanent.
             if entry.statement != owner.statements:
-                entry.statement, entry.ticket = owner.statements, next(self._tickets)
+                entry.statement = owner.statements
+                entry.ticket = next(self._tickets)
                 if self._is_surging:
                     entry.ticket = -entry.ticket
                 if entry.wanted is not _NO_KEYS:
@@ -177,20 +184,24 @@ class WriteLocks:
             # The only transaction with locks has no competitor.
             if len(self._entries) == 1:
                 entry.wanted = keys
-                self._seen = None
+                self._prefilter = None
                 return True
             entry.opposed = keys.opposites()
-            may_conflict = self._may_meet(entry.opposed)
+            may_conflict = self._may_be_locked(entry.opposed)
             entry.wanted = keys
             # Add the keys to the prefilter, or drop it, so that it is rebuilt without released
             # keys.
-            if self._seen is not None and not keys.is_large and entry.ticket % _SEEN_TICKETS:
-                self._seen.update(keys)
+            if (
+                self._prefilter is not None
+                and not keys.is_large
+                and entry.ticket % _PREFILTER_TICKETS
+            ):
+                self._prefilter.update(keys)
             else:
-                self._seen = None
+                self._prefilter = None
             if not (may_conflict or self._queue):
                 return True
-            entry.behind = self._first_obstacle(entry) if may_conflict else None
+            entry.behind = self._first_blocker(entry) if may_conflict else None
             is_granted = entry.behind is None
             # This transaction's keys have been replaced, so those that wait for it are checked
             # again.
@@ -202,7 +213,7 @@ class WriteLocks:
                 # A holder that waits itself is now waited for, and so may pass older waiters.
                 to_recheck += [holder for holder in self._holders(entry) if holder.resume]
             resumed = self._grant(to_recheck) if to_recheck else ()
-        _call(resumed)
+        _resume_all(resumed)
         return is_granted
 
     def wanted_for(self, reservation: Reservation, root: Root) -> KeySet:
@@ -228,10 +239,10 @@ class WriteLocks:
             entry.wanted = _NO_KEYS
             if reservation.failures > 1:
                 entry.pause_seconds = 2 * reservation.seconds
-            self._seen = None
+            self._prefilter = None
             self.guards = {**self.guards, owner: (key, reservation.reads)}
             resumed = self._grant([waiter for waiter in self._queue if waiter.behind is entry])
-        _call(resumed)
+        _resume_all(resumed)
 
     def guards_against(self, owner: Owner | None, write_set: WriteSet, root: Root) -> set[int]:
         """The keys that a write on ``root`` must wait for; none if it disturbs no guard."""
@@ -248,20 +259,20 @@ class WriteLocks:
         if len(self._queue) >= limits.LOCK_WAITERS_MAX:
             return False
         opposed = keys.opposites()
-        return self._may_meet(opposed) and any(
+        return self._may_be_locked(opposed) and any(
             e.holds(opposed) for e in self._entries.values() if not e.owner.autocommit
         )
 
-    def _may_meet(self, opposed: KeySet) -> bool:
+    def _may_be_locked(self, opposed: KeySet) -> bool:
         """Whether any of ``opposed`` may be locked or requested. May rebuild the prefilter."""
-        if self._seen is None:
+        if self._prefilter is None:
             parts = [keys for one in self._entries.values() for keys in (one.kept, one.wanted)]
             if any(keys.is_large for keys in parts):
                 return True
-            self._seen = KeySet()
+            self._prefilter = KeySet()
             for keys in parts:
-                self._seen.update(keys)
-        return self._seen.meets(opposed)
+                self._prefilter.update(keys)
+        return self._prefilter.meets(opposed)
 
     def release(self, owner: Owner) -> None:
         """Release all locks of ``owner``. If the owner is waiting, resume it without the locks."""
@@ -277,7 +288,7 @@ class WriteLocks:
             self._abandoned += entry.resume is not None
             resumed = [self._leave_queue(entry)] if entry.resume else []
             resumed += self._grant([waiter for waiter in self._queue if waiter.behind is entry])
-        _call(resumed)
+        _resume_all(resumed)
 
     def blockers(self, owner: Owner) -> list[str]:
         """The names of the transactions that an owner waits for."""
@@ -313,7 +324,7 @@ class WriteLocks:
                 is_idle = idle_seconds >= limits.LOCK_IDLE_SECONDS_MAX + entry.pause_seconds
                 if is_idle or now - blocking_since >= limits.LOCK_SECONDS_MAX:
                     to_release.append(entry.owner)
-        _call(resumed)
+        _resume_all(resumed)
         for owner in to_release:
             self.release(owner)
 
@@ -344,7 +355,7 @@ class WriteLocks:
             if other.holds(waiter.opposed) and other.competes_with(waiter):
                 yield other
 
-    def _first_obstacle(self, entry: _TransactionLocks) -> _TransactionLocks | None:
+    def _first_blocker(self, entry: _TransactionLocks) -> _TransactionLocks | None:
         """The entry that blocks ``entry``, or None.
 
         An older waiter is preferred to a lock holder, so that a release has to recheck only a few
@@ -373,7 +384,7 @@ class WriteLocks:
                 if other is entry and entry.kept.meets(path[-1].opposed):
                     entry.wanted = _NO_KEYS
                     entry.behind = None
-                    raise _deadlock([each.owner.name for each in path])
+                    raise _deadlock_error([each.owner.name for each in path])
                 if other.resume and other not in seen:
                     seen.add(other)
                     paths.append([*path, other])
@@ -383,7 +394,7 @@ class WriteLocks:
         resumed = []
         for waiter in sorted(waiters, key=_TICKET):
             if waiter.resume:
-                waiter.behind = self._first_obstacle(waiter)
+                waiter.behind = self._first_blocker(waiter)
                 if waiter.behind is None:
                     self._granted += 1
                     resumed.append(self._leave_queue(waiter))
@@ -399,7 +410,7 @@ class WriteLocks:
         return resume
 
 
-def _deadlock(names: list[str]) -> GraphError:
+def _deadlock_error(names: list[str]) -> GraphError:
     others = names[1:_NAMED_MAX] + ["..."] * (len(names) > _NAMED_MAX)
     chain = ", which waits for ".join([*others, "this one"])
     return GraphError(
@@ -413,6 +424,6 @@ def _deadlock(names: list[str]) -> GraphError:
     )
 
 
-def _call(resumed: Iterable[Resume]) -> None:
+def _resume_all(resumed: Iterable[Resume]) -> None:
     for resume in resumed:
         resume()

@@ -3,6 +3,11 @@
 The result is the graph that the statement would see under read committed. A short transaction
 builds it anew each time. A long one keeps it, and adds only its own new writes and those that were
 committed meanwhile. So the cost of a statement does not grow with the transaction's length.
+
+For example, a transaction began at version 10 and has made two write steps, and version 12 is
+committed by now. ``Rebase.onto`` returns version 12 with those two steps applied. If it is then
+asked for version 13 and three steps, it can apply just the write of version 13, which it gets from
+``RecentWrites``, and the third step.
 """
 
 from collections import deque
@@ -68,8 +73,8 @@ class Rebase:
         # The result of the last call of ``onto``, which is based on the state of ``_version``.
         self._root: Root | None = None
         self._version = 0
-        self._steps = 0  # the length of the prefix
-        self._rows = 0  # the rows in these steps
+        self._step_count = 0  # the length of the prefix
+        self._row_count = 0  # the rows in these steps
 
     def onto(
         self, newer: NewerState, steps: list[Step], count: int, *, only_if_small: bool = False
@@ -85,12 +90,12 @@ class Rebase:
         missed = None if root is None else newer.recent.between(self._version, newer.version)
         # Start again from ``newer`` if the kept root cannot catch up with the commits of others, or
         # if that would cost more than applying the transaction's own steps again.
-        if root is None or missed is None or missed.has_schema or missed.rows > self._rows:
+        if root is None or missed is None or missed.has_schema or missed.rows > self._row_count:
             root = newer.root.fork()
             missed = WriteSet()
             self._root = None
-            self._steps = self._rows = 0
-        own_new_steps = WriteSet(steps[self._steps : count])
+            self._step_count = self._row_count = 0
+        own_new_steps = WriteSet(steps[self._step_count : count])
         if only_if_small and missed.rows + own_new_steps.rows > _SHORT_ROWS_MAX:
             return None
         self._root = None  # an error leaves nothing half applied
@@ -99,6 +104,6 @@ class Rebase:
                 root.apply(write_set, partial=True)
         self._root = root
         self._version = newer.version
-        self._steps = count
-        self._rows += own_new_steps.rows
+        self._step_count = count
+        self._row_count += own_new_steps.rows
         return root

@@ -5,11 +5,15 @@ client would have got the same rows and counters, it would have sent the same st
 second run is the transaction as if it had begun on the newer state, and takes the place of the
 first one.
 
-That covers whatever a query can depend on, nodes that were not there included, and a change that
-made no difference to the client costs no retry. A long transaction runs again only up to the last
-statement that the change can have affected (``anchors.py``). If that part writes what it wrote
-before, the change is merged into the transaction's own graph. So the move costs as much as the
-change, however long the transaction is.
+For example, a transaction reads Ann's name, and then sets her age. Another one has meanwhile
+changed her city, so the two conflict. ``Recording.move_to`` replays the read on the newer state.
+The name is the same, so the transaction goes on there. Had the name changed, the move would raise
+``ConflictError``.
+
+That covers whatever a query can depend on, nodes that were not there included. A long transaction
+runs again only up to the last statement that the change can have affected (``anchors.py``). If that
+part writes what it wrote before, the change is merged into the transaction's own graph. So the move
+costs as much as the change, however long the transaction is.
 
 A statement can also be *tried* on a newer state, with the transaction's earlier writes applied
 there (``rebasing.py``). That tells whether a move would make a difference to the statement.
@@ -106,9 +110,11 @@ COLUMN_ROWS_MAX = 10_000
 # The maximum number of statements whose keys are kept unmerged, which takes more memory.
 _UNJOINED_MAX = 4_096
 
-_OUTSIDE = "it has used LOAD CSV, a user's function or a gds procedure, which must not run twice"
+_OUTSIDE_EFFECT = (
+    "it has used LOAD CSV, a user's function or a gds procedure, which must not run twice"
+)
 # The id ranges allocated to a statement, as (is for nodes, first id, count).
-_Ranges = Sequence[tuple[bool, int, int]]
+_IdRanges = Sequence[tuple[bool, int, int]]
 
 
 class _RecordedStatement(Struct):
@@ -117,7 +123,7 @@ class _RecordedStatement(Struct):
     # The time and the seed are set on first use. Most statements need neither.
     now: Moment | None = None
     seed: int | None = None
-    ids: _Ranges = ()
+    ids: _IdRanges = ()
     # Whether the statement ran as generated code. A replay in the other execution mode could
     # allocate ids and order rows differently, and so cause a needless conflict.
     generated: bool = False
@@ -177,13 +183,13 @@ class _Inputs(Struct):
     _source: IdAllocator
     _runtime: Runtime
     _statement: Any = None  # the running statement
-    _reused: int = 0
+    _reused_ranges: int = 0
     taken: list[tuple[bool, int, int]] = []
 
     def begin(self, work: Transaction, statement: _RecordedStatement) -> None:
         """Prepare ``work`` to run ``statement``, for the first time or again."""
         self._statement = statement
-        self._reused = 0
+        self._reused_ranges = 0
         self.taken = []
         work.choices = statement.choices
         # Each statement has its own generator: its rows may be read while a later one runs.
@@ -204,16 +210,16 @@ class _Inputs(Struct):
     def relationships(self, count: int) -> int:
         return self._take(False, count, self._source.relationships)
 
-    def _take(self, of_nodes: bool, count: int, new: Callable[[int], int]) -> int:
+    def _take(self, of_nodes: bool, count: int, allocate: Callable[[int], int]) -> int:
         """Return the first of ``count`` consecutive ids, reusing the previous run's if possible."""
-        earlier_ranges = cast(_Ranges, self._statement.ids)
-        place = self._reused
+        earlier_ranges = cast(_IdRanges, self._statement.ids)
+        position = self._reused_ranges
         # ``[::2]`` is a range's (is for nodes, count). Both must match for its ids to be reused.
-        if place < len(earlier_ranges) and earlier_ranges[place][::2] == (of_nodes, count):
-            first = earlier_ranges[place][1]
-            self._reused = place + 1
+        if position < len(earlier_ranges) and earlier_ranges[position][::2] == (of_nodes, count):
+            first = earlier_ranges[position][1]
+            self._reused_ranges = position + 1
         else:
-            first = new(count)
+            first = allocate(count)
         self.taken.append((of_nodes, first, count))
         return first
 
@@ -235,7 +241,8 @@ class WrittenKeys(Struct):
 
     def add_statement(self, whole: WriteSet) -> tuple[ConflictKeys, ConflictKeys]:
         """Add and return the entity keys and unique keys of the new steps in ``whole``."""
-        new, (start, merged_start) = whole, self.ends
+        start, merged_start = self.ends
+        new = whole
         if start:
             new = WriteSet(whole.steps[start:], whole.merged[merged_start:])
         self.ends = len(whole.steps), len(whole.merged)
@@ -299,8 +306,8 @@ class WrittenKeys(Struct):
         """The entity keys and the unique keys of all statements."""
         keys = self._keys
         if len(keys) > 2:  # keep the last statement's keys separate, since ``go_on`` may drop them
-            keys = self._keys = [_joined(keys[:-1]), keys[-1]]
-        return keys[0] if len(keys) == 1 else _joined(keys)
+            keys = self._keys = [_join_keys(keys[:-1]), keys[-1]]
+        return keys[0] if len(keys) == 1 else _join_keys(keys)
 
 
 class Recording:
@@ -310,14 +317,14 @@ class Recording:
     recording at a time.
     """
 
-    _last: _RecordedStatement  # the statement that has run, but is not answered yet
+    _unanswered: _RecordedStatement  # the statement that has run, but is not answered yet
     _obstacle = ""
     _is_replaying = False
     _bytes = 0
     # The read scope of the statements that ran before the last move to a newer state.
     _reach: Reach | None = None
     # The transaction's graph after that move, and the number of write steps that it contains.
-    _saved: tuple[Root, int] | None = None
+    _graph_after_move: tuple[Root, int] | None = None
     _rebase: Rebase | None = None
     # The newest state at the time of the last statement that wrote, if that is not the snapshot.
     # Later reads must not show an older one, unless the transaction cannot move.
@@ -325,7 +332,7 @@ class Recording:
     is_outdated = False  # a move for the sake of a read has failed, and is not tried again
     is_deferred = False  # the statements have not been replayed on the present snapshot yet
     first: Statement | None = None  # the transaction's first statement
-    _replays = 0  # the number of statements that have run again in moves
+    _replay_count = 0  # the number of statements that have run again in moves
     # The lengths of the write set's ``steps`` and ``merged`` lists after the answered statements.
     _answered_ends = (0, 0)
 
@@ -341,7 +348,8 @@ class Recording:
         self._context = context
         self._inputs = _Inputs(allocator, context.runtime)
         self._statements: list[_RecordedStatement] = []
-        self._cursors: list[int] = []  # the indexes of the statements whose rows a cursor sends
+        # The indexes of the statements whose rows a cursor sends.
+        self._cursor_statements: list[int] = []
         self.work = self._begin(root, began)
         self.written = WrittenKeys(root, self.work)
 
@@ -362,7 +370,7 @@ class Recording:
         """
         work = self.work
         inputs = self._inputs
-        statement = self._last = _RecordedStatement(prepared, sent)
+        statement = self._unanswered = _RecordedStatement(prepared, sent)
         self.first = self.first or sent
         statement.start = len(work.write_set.steps)
         inputs.begin(work, statement)
@@ -388,8 +396,8 @@ class Recording:
         ``whole`` is the reply, if one reply holds the entire result. Without it, the caller must
         add the rows that it sends to the returned ``SentRows``.
         """
-        statement = self._last
-        sent = self._last.request
+        statement = self._unanswered
+        sent = self._unanswered.request
         statement.told = whole
         statement.ends = self._answered_ends = self.written.ends
         self.first = self.first or sent
@@ -407,20 +415,20 @@ class Recording:
         # The transaction will never be replayed, so its statements need not be kept.
         if self._obstacle:
             self._statements = []
-            self._cursors = []
+            self._cursor_statements = []
             return None
         self._statements.append(statement)
         if whole is None:
             columns_max = inf if self.serializable else COLUMN_ROWS_MAX
             statement.told = SentRows(DIALECTS[sent.dialect], columns_max)
-            self._cursors.append(len(self._statements) - 1)
+            self._cursor_statements.append(len(self._statements) - 1)
         elif len(whole.body) <= KEPT_BYTES_MAX:
             return None
         return statement.rows()
 
     def own_graph(self) -> Root | None:
         """Return the snapshot's fork to which the transaction has applied its writes, if any."""
-        return self.work.fork if self._saved is None else None
+        return self.work.fork if self._graph_after_move is None else None
 
     @property
     def only_gds_writes(self) -> bool:
@@ -429,7 +437,7 @@ class Recording:
 
     def read_sets(self) -> list[ReadSet]:
         """The read sets of the recorded statements, and that of the unanswered one."""
-        statements = [] if self._obstacle else [*self._statements, self._last]
+        statements = [] if self._obstacle else [*self._statements, self._unanswered]
         if len(statements) > _ANCHORED_MAX:
             by_shape = {statement.prepared.shape: statement.prepared for statement in statements}
             return [read_set_of(prepared) for prepared in by_shape.values()]
@@ -465,11 +473,13 @@ class Recording:
         self._obstacle = obstacle
         for prepared, one in statements:
             seed = int(one.seed, 16) if one.seed else None
-            self._last = _RecordedStatement(
+            self._unanswered = _RecordedStatement(
                 prepared, one.request, one.now_ns, seed, (), one.generated
             )
             if (rows := self.keep()) is not None:
-                rows.count, rows.has_more, rows.is_open = one.count, one.has_more, False
+                rows.count = one.count
+                rows.has_more = one.has_more
+                rows.is_open = False
                 rows.foreign_digest = one.digest
 
     def verify(self) -> None:
@@ -484,7 +494,7 @@ class Recording:
         if (running := self._inputs.running) is not None:
             running.is_outside = True
         if not self.serializable:
-            self._obstacle = _OUTSIDE
+            self._obstacle = _OUTSIDE_EFFECT
             if self._is_replaying:
                 self.check_movable()
 
@@ -503,7 +513,7 @@ class Recording:
         ``result`` is that of its run on the snapshot. With ``only_if_small``, returns None unless
         the answer is quickly found. A statement that must not run twice counts as the same.
         """
-        statement = self._last
+        statement = self._unanswered
         if statement.is_outside:
             return True
 
@@ -524,11 +534,11 @@ class Recording:
             digest = digest_of(shown, dialect, rows_max)
             return digest is not None and digest == digest_of(other, dialect, rows_max)
 
-        return self._compared(compare)
+        return self._run_comparison(compare)
 
     def fails_on(self, newer: NewerState, parameters: dict[str, Any], error: GraphError) -> bool:
         """Whether the statement that has failed with ``error`` also does so on ``newer``."""
-        if self._last.is_outside:
+        if self._unanswered.is_outside:
             return True
         self._is_replaying = True
         try:
@@ -547,7 +557,7 @@ class Recording:
         Returns the trial's own transaction and result, or None if ``only_if_small`` is set and the
         trial would not be quick. The recording stays on its snapshot.
         """
-        statement = self._last
+        statement = self._unanswered
         rebase = self._rebase = self._rebase or Rebase()
         steps = self.work.write_set.steps
         root = rebase.onto(newer, steps, statement.start, only_if_small=only_if_small)
@@ -564,7 +574,7 @@ class Recording:
         are still those since the snapshot. Raises ``GraphError`` if the writes do not fit.
         """
         self._rebase_work(newer, only_if_small=False)
-        self._obstacle = self._obstacle or _OUTSIDE
+        self._obstacle = self._obstacle or _OUTSIDE_EFFECT
 
     def defer_move(self, newer: NewerState, *, only_if_small: bool) -> bool:
         """Go on from ``newer`` with the writes of the answered statements, and owe their replay.
@@ -599,7 +609,7 @@ class Recording:
         work.write_set.sources = whole.sources
         self.work = work
         self.written = self.written.go_on(newer.root, work, ends)
-        self._saved = root, ends[0]
+        self._graph_after_move = root, ends[0]
         self.due = None
         return True
 
@@ -623,9 +633,9 @@ class Recording:
                     return False
             return _are_equal(work.write_set.steps, self.work.write_set.steps)
 
-        return bool(self._compared(compare))
+        return bool(self._run_comparison(compare))
 
-    def _compared(self, compare: Callable[[], bool | None]) -> bool | None:
+    def _run_comparison(self, compare: Callable[[], bool | None]) -> bool | None:
         """Call a function that replays statements. A statement that fails is a difference."""
         self._is_replaying = True
         try:
@@ -642,7 +652,7 @@ class Recording:
     @property
     def obstacle(self) -> str:
         """Why the statements cannot run again; empty if they can."""
-        for statement in map(self._statements.__getitem__, self._cursors):
+        for statement in map(self._statements.__getitem__, self._cursor_statements):
             if not statement.rows().is_comparable:
                 return "one of its results is too large to be compared"
         return self._obstacle
@@ -650,7 +660,7 @@ class Recording:
     def has_replays_left(self, *, for_read: bool = False) -> bool:
         """Whether another replay keeps the cost linear. Writes leave half the budget to reads."""
         replays_max = REPLAYS_FREE + REPLAYS_PER_STATEMENT * len(self._statements)
-        return self._replays <= (2 * replays_max if for_read else replays_max)
+        return self._replay_count <= (2 * replays_max if for_read else replays_max)
 
     @property
     def may_defer(self) -> bool:
@@ -694,11 +704,11 @@ class Recording:
         Returns False without moving, unless all statements are small, and give the same results and
         write the same keys there. No statement may have an open cursor.
         """
-        statements = [*self._statements, self._last]
+        statements = [*self._statements, self._unanswered]
         if self.obstacle or not _are_small(statements):
             return False
-        self._last.told = SentRows(DIALECTS[self._last.request.dialect], has_more=False)
-        self._last.ends = self.written.ends
+        self._unanswered.told = SentRows(DIALECTS[self._unanswered.request.dialect], has_more=False)
+        self._unanswered.ends = self.written.ends
         work = self._begin(root, self.work.began)
         written = WrittenKeys(root, work)
         self._is_replaying = True
@@ -719,7 +729,7 @@ class Recording:
         self.work = work
         self.written = written
         self._reach = None
-        self._saved = None
+        self._graph_after_move = None
         self._rebase = self.due = None
         self.is_deferred = False
         return True
@@ -744,14 +754,14 @@ class Recording:
         if is_long and self._context.limits.restrictions is None and not runs_all:
             changes = ChangedEntities.between(self.written.root, root, len(statements))
         affected_count = len(statements) if changes is None else self._last_affected(changes)
-        for place, statement in enumerate(statements):
+        for position, statement in enumerate(statements):
             if (
                 changes
-                and place == affected_count
-                and (merged_root := self._merged(changes, place, work))
+                and position == affected_count
+                and (merged_root := self._merge_changes(changes, position, work))
             ):
                 break
-            if (result := self._replay(work, place + 1, statement, only_if_small)) is None:
+            if (result := self._replay(work, position + 1, statement, only_if_small)) is None:
                 return False
             if result.query_type != "r":
                 written.add_statement(work.write_set)
@@ -765,17 +775,17 @@ class Recording:
             statement.ids = ids
             statement.ends = ends
         if merged_root is None:
-            self._reach = self._saved = self._rebase = None
+            self._reach = self._graph_after_move = self._rebase = None
         else:
             work = self._begin(merged_root, work.began)
             ends = statements[-1].ends
             work.take_writes(self.work, *ends)
             written = self.written.go_on(root, work, ends)
-            self._saved = (merged_root, ends[0])
+            self._graph_after_move = (merged_root, ends[0])
         self.work = work
         self.written = written
         self._answered_ends = written.ends
-        self._replays += len(replayed)
+        self._replay_count += len(replayed)
         self.is_deferred = False
         self.due = None
         return True
@@ -786,37 +796,45 @@ class Recording:
         statements = self._statements
         self._reach = reach
         steps = self.work.write_set.steps
-        reach.add_steps(steps[self._steps_of(reach.count) : self._steps_of(len(statements))])
+        reach.add_steps(
+            steps[self._step_count_after(reach.count) : self._step_count_after(len(statements))]
+        )
         for statement in statements[reach.count :]:
             reach.add(statement.prepared, statement.parameters())
         # A statement with an open cursor always runs again, to give that cursor a new result.
-        unread = [place + 1 for place in self._cursors if statements[place].rows().is_open]
+        unread = [
+            place + 1 for place in self._cursor_statements if statements[place].rows().is_open
+        ]
         return max([changes.last_affected(reach), *unread])
 
-    def _steps_of(self, count: int) -> int:
+    def _step_count_after(self, count: int) -> int:
         """The number of write-set steps that the first ``count`` statements have produced."""
         return self._statements[count - 1].ends[0] if count else 0
 
-    def _merged(self, changes: ChangedEntities, count: int, replay: Transaction) -> Root | None:
+    def _merge_changes(
+        self, changes: ChangedEntities, count: int, replay: Transaction
+    ) -> Root | None:
         """Return the transaction's graph with other transactions' ``changes`` merged in.
 
         Returns None if the merge is not possible, or if ``replay`` of the first ``count``
         statements wrote anything other than their first run did.
         """
-        whole, again, (old, new) = self.work.write_set, replay.write_set.steps, changes.roots
-        before = whole.steps[: self._steps_of(count)]
+        whole = self.work.write_set
+        replayed_steps = replay.write_set.steps
+        old, new = changes.roots
+        original_steps = whole.steps[: self._step_count_after(count)]
         changes_catalogs = whole.projections or whole.triggers or whole.sources
-        if changes_catalogs or whole.has_schema or len(before) != len(again):
+        if changes_catalogs or whole.has_schema or len(original_steps) != len(replayed_steps):
             return None
         # Give up if the replay wrote anything different. Also give up if they write an entity that
         # another transaction has changed: the merge cannot see a write that stored the old value.
-        if before and (
-            not _are_equal(before, again)
-            or _ids_of(before).meets(KeySet(changes.nodes, changes.relationships))
+        if original_steps and (
+            not _are_equal(original_steps, replayed_steps)
+            or _ids_of(original_steps).meets(KeySet(changes.nodes, changes.relationships))
         ):
             return None
         # The transaction's present graph may have the writes of a statement that is not answered.
-        saved, start = self._saved or (old, 0)
+        saved, start = self._graph_after_move or (old, 0)
         own = saved.fork()
         try:
             own.apply(WriteSet(whole.steps[start : self._statements[-1].ends[0]]), partial=True)
@@ -826,7 +844,8 @@ class Recording:
         except GraphError:
             # Fall back to a full replay, in which the responsible statement hits this error again.
             return None
-        merged.changes, merged.projections = new.changes, new.projections
+        merged.changes = new.changes
+        merged.projections = new.projections
         merged.triggers = new.triggers
         return merged
 
@@ -841,13 +860,13 @@ class Recording:
         try:
             result = self._run_again(work, statement, statement.parameters(), only_if_small)
             if result is not None and result.counters != statement.counters:
-                raise _conflict(number, statement, "make a different number of changes")
+                raise _replay_conflict(number, statement, "make a different number of changes")
             if result is not None and not statement.rows().are_first_of(result):
-                raise _conflict(number, statement, "return different rows")
+                raise _replay_conflict(number, statement, "return different rows")
         except ConflictError, LimitError:
             raise
         except (GraphError, BoltError) as error:
-            raise _conflict(number, statement, "fail") from error
+            raise _replay_conflict(number, statement, "fail") from error
         return result
 
     def _run_again(
@@ -872,7 +891,7 @@ def nanoseconds(moment: Moment) -> int:
     return int((moment.to_ordinal() - UNIX_EPOCH_ORDINAL) * NANOS_PER_DAY + moment.time().ticks)
 
 
-def _joined(keys: list[tuple[ConflictKeys, ConflictKeys]]) -> tuple[ConflictKeys, ConflictKeys]:
+def _join_keys(keys: list[tuple[ConflictKeys, ConflictKeys]]) -> tuple[ConflictKeys, ConflictKeys]:
     entities = KeySet(*[each for each, _ in keys])
     unique = KeySet(*[each for _, each in keys])
     return entities.joined(), unique.joined()
@@ -906,7 +925,7 @@ def _are_small(statements: list[_RecordedStatement]) -> bool:
     )
 
 
-def _conflict(number: int, statement: _RecordedStatement, what: str) -> ConflictError:
+def _replay_conflict(number: int, statement: _RecordedStatement, what: str) -> ConflictError:
     text = statement.prepared.text
     shown = text if len(text) <= SHOWN_CHARS_MAX else f"{text[:SHOWN_CHARS_MAX]}..."
     return ConflictError(

@@ -153,12 +153,11 @@ class Refresher:
         if not (write.must_move or _is_overtaken(transaction, write, view)):
             if not context.is_behind or newest.version <= view.version:
                 return Next.ANSWER
-            # Step 4: a COMMIT that is only crossed may stay, if it would write the same now.
             if (acts_same := _acts_same(context, recording, newest, short)) is None:
                 return Next.LONG_LANE
             if acts_same:
                 return Next.ANSWER
-            return self._catch_up(context, recording, short)
+            return self._move_or_defer(context, recording, short)
         # Step 3: the conflicting write may be uncommitted. Move ahead to it, or wait for it once.
         if not write.has_waited and (write.must_move or _is_overtaken(transaction, write, newest)):
             if _move_ahead(context, recording):
@@ -169,6 +168,8 @@ class Refresher:
             return Next.WAIT
         if newest.version <= view.version:
             return Next.ANSWER  # the other write was undone
+
+        # Step 4: a COMMIT that is only crossed may stay, if it would write the same now.
         if (
             write.must_move
             and not (short or _is_overtaken(transaction, write, view))
@@ -204,7 +205,8 @@ class Refresher:
             # The graph may have been replaced by now.
             raise graph_replaced()
         elif recording.move_to(newest.root, only_if_small=short):
-            transaction.view, transaction.work = newest, recording.work
+            transaction.view = newest
+            transaction.work = recording.work
         else:
             return Next.LONG_LANE
         context.unanswered = None
@@ -213,11 +215,11 @@ class Refresher:
         context.is_behind = False
         return Next.RUN_AGAIN
 
-    def _catch_up(self, context: RequestContext, recording: Recording, short: bool) -> Next:
+    def _move_or_defer(self, context: RequestContext, recording: Recording, short: bool) -> Next:
         """Move a transaction that has no conflict, and defer the replay if that costs too much."""
         transaction = context.transaction
         assert transaction is not None and transaction.view is not None
-        newest = _newest(context)
+        newest = _newest_view(context)
         if (
             recording.has_replays_left()
             or not recording.may_defer
@@ -226,7 +228,7 @@ class Refresher:
         ):
             return self._move(context, recording, newest, short)
         try:
-            if not recording.defer_move(_newer(context, newest), only_if_small=short):
+            if not recording.defer_move(_as_newer_state(context, newest), only_if_small=short):
                 return Next.LONG_LANE
         except LimitError, CorruptionError:
             raise
@@ -245,7 +247,7 @@ class Refresher:
         That is done if a move is cheap, or if the statement has an outside effect. Such a statement
         cannot be tried, so it runs on the newest state even if the transaction cannot move there.
         """
-        newest = _newest(context)
+        newest = _newest_view(context)
         if not (is_outside or recording.is_small):
             return
         try:
@@ -265,10 +267,10 @@ class Refresher:
         """
         if isinstance(error, LimitError | CorruptionError):
             raise error
-        newest = _newest(context)
-        if recording.fails_on(_newer(context, newest), context.parameters, error):
+        newest = _newest_view(context)
+        if recording.fails_on(_as_newer_state(context, newest), context.parameters, error):
             raise error
-        self._catch_up(context, recording, short=False)
+        self._move_or_defer(context, recording, short=False)
 
     def after_read(self, context: RequestContext, recording: Recording, short: bool) -> Next:
         """Move a transaction whose read shows an older state than its last write has acted on.
@@ -288,8 +290,8 @@ class Refresher:
         """Move a transaction to the newest state if it can move, and else leave it where it is."""
         with suppress(ConflictError):
             if recording.is_deferred:
-                return self._catch_up(context, recording, short)
-            return self._move(context, recording, _newest(context), short)
+                return self._move_or_defer(context, recording, short)
+            return self._move(context, recording, _newest_view(context), short)
         recording.due = None
         recording.is_outdated = True
         return Next.ANSWER
@@ -371,7 +373,7 @@ def survives_crossing(transaction: OpenTransaction, recording: Recording, root: 
     return recording.writes_same_on(root, compares_rows=has_locked)
 
 
-def _newest(context: RequestContext) -> View:
+def _newest_view(context: RequestContext) -> View:
     """The newest committed view. Raises ``GraphError`` if the transaction has lost its leader."""
     transaction = context.transaction
     newest = context.database.leader_view
@@ -382,7 +384,7 @@ def _newest(context: RequestContext) -> View:
     return newest
 
 
-def _newer(context: RequestContext, newest: View) -> NewerState:
+def _as_newer_state(context: RequestContext, newest: View) -> NewerState:
     return NewerState(newest.root, newest.version, context.database.conflicts.recent)
 
 
@@ -394,7 +396,7 @@ def _acts_same(
     result = context.result
     if prepared is None or result is None or prepared.kind != "write":
         return True  # a COMMIT checks a change of the schema on the newest state
-    newer = _newer(context, newest)
+    newer = _as_newer_state(context, newest)
     acts_same = _only_creates(prepared) or recording.acts_same_on(
         newer, context.parameters, result, short
     )
@@ -416,7 +418,7 @@ def _only_creates(prepared: Prepared) -> bool:
 def _continue_on(context: RequestContext, recording: Recording, newest: View) -> None:
     assert context.transaction is not None
     try:
-        recording.continue_on(_newer(context, newest))
+        recording.continue_on(_as_newer_state(context, newest))
     except LimitError, CorruptionError:
         raise
     except GraphError as error:

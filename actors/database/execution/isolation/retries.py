@@ -38,10 +38,10 @@ class Retries:
         self._clock = runtime.clock
         self._mutex = threading.Lock()
         # For each name: the number of failures under it, and the last one's reservation.
-        self._due = TTLCache[Hashable, tuple[int, Reservation]](
+        self._reservations = TTLCache[Hashable, tuple[int, Reservation]](
             4 * FAILURES_MAX, REMEMBERED_SECONDS, runtime.clock
         )
-        self._ends_at = 0.0  # all reservations have expired by then
+        self._all_expired_at = 0.0  # all reservations have expired by then
 
     def note_failure(self, transaction: OpenTransaction) -> None:
         """Make a reservation for the retry of a transaction that has failed in a conflict."""
@@ -50,7 +50,9 @@ class Retries:
             return
         names = _names(transaction, recording.first)
         with self._mutex:
-            _, same_statement = self._due.get(_statement(transaction, recording.first), (0, None))
+            _, same_statement = self._reservations.get(
+                _statement_key(transaction, recording.first), (0, None)
+            )
         earlier = transaction.reservation or same_statement
         now = self._clock()
         reads = ReadSet()
@@ -68,32 +70,32 @@ class Retries:
             seconds=now - transaction.began_at if earlier is None else earlier.seconds,
         )
         with self._mutex:
-            self._ends_at = now + REMEMBERED_SECONDS
+            self._all_expired_at = now + REMEMBERED_SECONDS
             for name in names:
-                failures, _ = self._due.get(name, (0, None))
-                self._due[name] = max(failures + 1, reservation.failures), reservation
+                failures, _ = self._reservations.get(name, (0, None))
+                self._reservations[name] = max(failures + 1, reservation.failures), reservation
 
     def take(self, transaction: OpenTransaction, first: Statement) -> Reservation | None:
         """Hand out the reservation for a transaction that begins with ``first``, if it has one."""
-        if self._clock() >= self._ends_at:
+        if self._clock() >= self._all_expired_at:
             return None
         names = _names(transaction, first)
         with self._mutex:
             # Each stored value is (failures, reservation). A name counts only if it has failed at
             # least as often as ``names`` demands.
-            due = {name: found for name in names if (found := self._due.get(name))}
-            ready = [found for name, found in due.items() if found[0] >= names[name]]
+            by_name = {name: entry for name in names if (entry := self._reservations.get(name))}
+            ready = [entry for name, entry in by_name.items() if entry[0] >= names[name]]
             if not ready:
                 return None
             failures, reservation = ready[0]
             # The reservation is used up, so remove it under each of these names.
-            for name, (_, other) in due.items():
+            for name, (_, other) in by_name.items():
                 if other is reservation:
-                    self._due.pop(name, None)
+                    self._reservations.pop(name, None)
         return structs.replace(reservation, failures=failures)
 
 
-def _statement(transaction: OpenTransaction, first: Statement) -> tuple[Hashable, int, int]:
+def _statement_key(transaction: OpenTransaction, first: Statement) -> tuple[Hashable, int, int]:
     """Identify a transaction's database and user, its first query's form, and its values."""
     begin = transaction.request
     user = transaction.database.record.number, begin.login, begin.token_user, begin.impersonated
@@ -109,7 +111,7 @@ def _names(transaction: OpenTransaction, first: Statement) -> dict[Hashable, int
     * same query and values, on any connection: after 2
     * same query form on any connection, or any query on the same connection: after 3
     """
-    user, query, _ = statement = _statement(transaction, first)
+    user, query, _ = statement = _statement_key(transaction, first)
     names: dict[Hashable, int] = {statement: 2, (user, query): 3}
     if not transaction.request.connection:
         return names

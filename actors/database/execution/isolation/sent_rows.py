@@ -45,7 +45,7 @@ class SentRows(Struct):
         self.count += count
         self._records += records
         if len(self._records) > KEPT_BYTES_MAX:
-            self._hashed()
+            self._flush_to_hash()
 
     def add_columns(self, count: int, columns: Sequence[Any]) -> None:
         self.is_comparable = self.is_comparable and self.count + count <= self.columns_max
@@ -53,7 +53,7 @@ class SentRows(Struct):
             lists = [one.to_list() if isinstance(one, Vector) else one for one in columns]
             self.add(count, encode_records(lists, count, self.dialect))
 
-    def _hashed(self) -> blake2b:
+    def _flush_to_hash(self) -> blake2b:
         """Feed the buffered records to the hash, and return the hash object."""
         self._digest = self._digest or blake2b(digest_size=16)
         self._digest.update(self._records)
@@ -61,30 +61,30 @@ class SentRows(Struct):
         return self._digest
 
     def digest(self) -> bytes:
-        return self.foreign_digest or self._hashed().digest()
+        return self.foreign_digest or self._flush_to_hash().digest()
 
     def are_first_of(self, result: Result) -> bool:
         """Whether ``result`` begins with the rows that were sent. Consumes those rows."""
-        other = SentRows(self.dialect)
+        replayed = SentRows(self.dialect)
         batches = result.chunks()
-        rest: list[Batch] = []
+        surplus: list[Batch] = []
         # Read as many rows as were sent. If the client was told whether more follow, read on until
-        # that is known here, too. ``rest`` gets the surplus rows of the last batch.
-        while not rest and (other.count < self.count or self.has_more is not None):
+        # that is known here, too. ``surplus`` gets the unsent rows of the last batch.
+        while not surplus and (replayed.count < self.count or self.has_more is not None):
             if (batch := next(batches, None)) is None:
                 break
             count, columns = batch
-            if count > (left := self.count - other.count):
-                rest.append((count - left, [column[left:] for column in columns]))
+            if count > (left := self.count - replayed.count):
+                surplus.append((count - left, [column[left:] for column in columns]))
                 count = left
                 columns = [column[:left] for column in columns]
             if count:
-                other.add(count, encode_records(columns, count, self.dialect))
+                replayed.add(count, encode_records(columns, count, self.dialect))
         # Put the surplus rows back, so that a cursor can continue with them.
-        result.pass_through(lambda later: chain(rest, later))
-        if other.count != self.count or self.has_more not in (None, bool(rest)):
+        result.pass_through(lambda later: chain(surplus, later))
+        if replayed.count != self.count or self.has_more not in (None, bool(surplus)):
             return False
-        return other.digest() == self.digest()
+        return replayed.digest() == self.digest()
 
 
 def digest_of(result: Result, dialect: Dialect, rows_max: float) -> bytes | None:

@@ -11,6 +11,10 @@ statement's turns. They also end by themselves, and begin again at the next repe
 A *turn* is the permission to run the statement, and its *holder* is the transaction that has it. A
 *repetition*, or a run *in vain*, is a run that met a conflict and had to be done again. A *crowd*
 is a long queue, in which several holders run at once.
+
+For example, four clients load batches with one ``UNWIND ... MERGE`` statement, and two batches
+share nodes. One of them runs again, and ``note_repetition`` is called. For the next batches
+``is_due`` is then true, so the executor calls ``wait``, and ``advance`` resumes them in turn.
 """
 
 from collections.abc import Callable
@@ -127,16 +131,16 @@ class Turns:
 
     def __init__(self, submit: Callable[[Task], None]) -> None:
         self._submit = submit
-        self._repeated: dict[object, _Repetition] = {}
+        self._repetitions: dict[object, _Repetition] = {}
         self.queues: dict[object, _Queue] = {}
 
     def note_repetition(self, context: RequestContext, write: Unanswered) -> None:
         """Record that a transaction's first statement must run again after a conflict."""
         if len(write.entities) + len(write.unique) >= KEYS_MIN:
-            if len(self._repeated) >= STATEMENTS_MAX:
-                self._repeated.clear()  # cachetools would need a lock between threads
-            self._repeated[_statement(context)] = _Repetition(context.request.size)
-            queue = self.queues.get(_statement(context))
+            if len(self._repetitions) >= STATEMENTS_MAX:
+                self._repetitions.clear()  # cachetools would need a lock between threads
+            self._repetitions[_statement_key(context)] = _Repetition(context.request.size)
+            queue = self.queues.get(_statement_key(context))
             if queue is not None and queue.grants >= queue.trial_from:
                 queue.repeats += 1
 
@@ -147,9 +151,9 @@ class Turns:
         """
         transaction = context.transaction
         assert transaction is not None, "it is set up"
-        if not self._repeated or transaction.statements or context.has_queued:
+        if not self._repetitions or transaction.statements or context.has_queued:
             return False
-        if (repeated := self._repeated.get(_statement(context))) is None:
+        if (repeated := self._repetitions.get(_statement_key(context))) is None:
             return False
         return is_long or 2 * context.request.size >= repeated.size >= BATCH_BYTES_MIN
 
@@ -162,7 +166,7 @@ class Turns:
         context.has_queued = True
         transaction.on(Event.WAIT)
         context.database.locks.release(transaction)  # those of a run that was in vain
-        self._submit(partial(self._enqueue, _statement(context), job))
+        self._submit(partial(self._enqueue, _statement_key(context), job))
 
     def _enqueue(self, statement: object, job: Job[tuple[OpenTransaction, Task]]) -> None:
         if statement not in self.queues:
@@ -188,13 +192,13 @@ class Turns:
         """Resume those whose turn has come. Returns the seconds until the next call, or 0."""
         for statement, queue in list(self.queues.items()):
             grants = queue.grants
-            repeated = self._repeated.get(statement)
+            repeated = self._repetitions.get(statement)
             resumed = queue.advance(now)
             if repeated is not None:
                 repeated.runs_left -= queue.grants - grants
             is_stuck = queue.is_stuck(now)
             if is_stuck or (repeated is not None and repeated.runs_left <= 0):
-                self._repeated.pop(statement, None)
+                self._repetitions.pop(statement, None)
             # Give up taking turns, and let all waiters run at once.
             if is_stuck:
                 resumed += [job.work[1] for job in queue.waiters]
@@ -212,6 +216,6 @@ def _is_working(transaction: OpenTransaction) -> bool:
     return transaction.stage is Stage.RUNNING
 
 
-def _statement(context: RequestContext) -> tuple[int, int]:
+def _statement_key(context: RequestContext) -> tuple[int, int]:
     """Identify a statement, whatever its literals are, without keeping its plans alive."""
     return context.database.record.number, id(context.prepared and context.prepared.shape)

@@ -107,7 +107,7 @@ def test_a_large_statement_is_decoded_beside_other_requests(driver, monkeypatch,
         )
         assert result.single()[0] == 9
         assert result.consume().counters.nodes_created == (9 if clause else 0)
-    assert "_long" in callers
+    assert "_run_and_reply" in callers
 
 
 def test_two_open_transactions_attach_nodes_to_one_hub(driver: neo4j.Driver) -> None:
