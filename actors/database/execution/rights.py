@@ -388,9 +388,9 @@ class PrivilegeGuard:
             return SourceAccess()
         loads_and_sees_all = restrictions.may_write and not restrictions.hides
         return SourceAccess(
-            reads_shared=loads_and_sees_all or self.may(request, _P.SHOW_CONSTRAINT, database),
-            writes_shared=self.may(request, _P.CREATE_CONSTRAINT, database),
-            drops_tables=self.may(request, _P.DROP_CONSTRAINT, database),
+            reads_shared=loads_and_sees_all or self.may(request, _Action.SHOW_CONSTRAINT, database),
+            writes_shared=self.may(request, _Action.CREATE_CONSTRAINT, database),
+            drops_tables=self.may(request, _Action.DROP_CONSTRAINT, database),
             manages_loads=False,
         )
 
