@@ -16,7 +16,7 @@ replication overlaps.
 
 A batch is committed only if all that were proposed before it are. If one of those is undone later,
 the writer undoes this batch with it. If one was undone already, this batch does not enter the log
-(``_check_place``). Both happen in the state machine's thread, so nothing comes in between.
+(``_check_may_enter_log``). Both happen in the state machine's thread, so nothing comes in between.
 
 While nothing is committed the statement is refused like any other, and may be sent again.
 Afterwards, its error says how many batches remain committed. If the leadership is lost while a
@@ -25,6 +25,10 @@ gateway asks the next leader, which has counted the batches in the log (``outcom
 
 A *step* is one piece of work that ``BatchedStatement`` hands out: a batch, or what follows the last
 batch. The *head* is the leader's newest graph.
+
+For example, ``UNWIND range(1, 2500) AS i CALL (i) { CREATE (:N {i: i}) } IN TRANSACTIONS OF 1000
+ROWS`` commits three batches. The entry point is the constructor of ``BatchedRun``, and the main
+loop is its method ``_advance``.
 """
 
 import threading
@@ -98,20 +102,21 @@ class BatchedRun:
         self._root = view.root
         self._index = view.index
         self._version = view.version  # the ids in the statement's rows are those of this version
-        self._has_gap = False  # a proposed batch was undone; set by the state machine's thread
+        # A proposed batch was undone; set by the state machine's thread.
+        self._has_undone_batch = False
         self._draft_count = 0 if split is None else split.draft_count
-        self._own = context_of(context.transaction)
+        self._statement_context = context_of(context.transaction)
         self._statement = split or BatchedStatement(
             context.prepared,
             context.parameters,
-            limits=self._own.limits,
-            now=self._own.runtime.now(),
-            random=self._own.runtime.rng,
+            limits=self._statement_context.limits,
+            now=self._statement_context.runtime.now(),
+            random=self._statement_context.runtime.rng,
         )
         # The steps whose outcomes the statement has not been told yet, oldest first.
         self._batches: deque[_Batch] = deque()
         # What ends the statement once all outcomes are known: an error, or the writer's refusal.
-        self._end: Exception | Reply | None = None
+        self._end_reason: Exception | Reply | None = None
         self._has_answered = False
         self._lock = threading.Lock()  # guards the field below
         self._wakes = 0  # the calls of ``_wake`` that no finished step has seen
@@ -126,22 +131,22 @@ class BatchedRun:
     # ----------------------------------------------------------------- the state machine's thread
 
     @confined_to(MACHINE)
-    def _proposed(self, batch: _Batch) -> None:
+    def _on_proposed(self, batch: _Batch) -> None:
         batch.is_proposed = True
         self._wake()
 
-    def _answered(self, batch: _Batch, context: RequestContext, reply: Reply) -> None:
+    def _on_reply(self, batch: _Batch, context: RequestContext, reply: Reply) -> None:
         """Take the writer's reply to a batch, and wake the statement."""
         self._context.run_seconds += context.run_seconds
         root = context.database.view() if reply.status is Status.DONE else None
-        self._has_gap |= batch.is_proposed and root is None
+        self._has_undone_batch |= batch.is_proposed and root is None
         batch.outcome = _Outcome(context, reply, root)
         self._wake()
 
     @confined_to(MACHINE)
-    def _check_place(self) -> None:
+    def _check_may_enter_log(self) -> None:
         """End the statement, whatever its ON ERROR says, unless a batch may enter the log now."""
-        if self._has_gap:  # the client gets the earlier batch's error
+        if self._has_undone_batch:  # the client gets the earlier batch's error
             raise GraphError("An earlier batch was undone.", code=codes.TRANSACTION_TERMINATED)
         if self._context.database.exchanged_version > self._version:
             raise GraphError(
@@ -161,7 +166,7 @@ class BatchedRun:
     def _queue_step(self) -> None:
         task = job_of(QueryTask, self._run_step, self._context)
         task.priority = priority_after(self._statement.steps)
-        self._own.runtime.run_reads(task)
+        self._statement_context.runtime.run_reads(task)
 
     # ----------------------------------------------------------------- a query thread
 
@@ -169,35 +174,35 @@ class BatchedRun:
         """Advance the statement, and queue another step if it was woken meanwhile."""
         handled_wakes = self._wakes
         if not self._has_answered:
-            self._go_on()
+            self._advance()
         with self._lock:
             self._wakes -= handled_wakes
             is_wanted = self._wakes > 0
         if is_wanted:
             self._queue_step()
 
-    def _go_on(self) -> None:
+    def _advance(self) -> None:
         """Process the known outcomes in order, then start the next batch or end the run."""
         batches = self._batches
         while batches and (outcome := batches[0].outcome) is not None:
             # The outcome's context refers to its batch. That cycle would keep the statement's rows
             # and graphs until a full garbage collection, which stops the server.
             batches.popleft().outcome = None
-            self._guarded(partial(self._note, outcome))
-        if self._end is None and (not batches or batches[-1].is_proposed):
-            self._guarded(self._next_concurrent if batches else self._next_step)
-        if self._end is not None and not batches:
+            self._call_keeping_error(partial(self._report_outcome, outcome))
+        if self._end_reason is None and (not batches or batches[-1].is_proposed):
+            self._call_keeping_error(self._next_concurrent if batches else self._next_step)
+        if self._end_reason is not None and not batches:
             self._has_answered = True
-            self._fail(self._end)
+            self._fail(self._end_reason)
 
-    def _guarded(self, work: Callable[[], None]) -> None:
+    def _call_keeping_error(self, work: Callable[[], None]) -> None:
         """Call ``work``, and keep its error as the reason to end the statement."""
         try:
             work()
         except Exception as error:
-            self._end = self._end or error
+            self._end_reason = self._end_reason or error
 
-    def _note(self, outcome: _Outcome) -> None:
+    def _report_outcome(self, outcome: _Outcome) -> None:
         """Tell the statement what has become of its oldest open step."""
         batch, reply, root = outcome
         if root is not None:
@@ -213,7 +218,7 @@ class BatchedRun:
             )
             self._statement.failed(error, self._batch_name)
         else:
-            self._end = self._end or reply
+            self._end_reason = self._end_reason or reply
 
     def _next_concurrent(self) -> None:
         """Submit another batch while earlier ones are uncommitted, if the limits allow it."""
@@ -234,7 +239,7 @@ class BatchedRun:
             self._submit(step)
             return
         if step is not None:  # what follows the last batch is computed as its rows are pulled
-            reader = self._own.new_transaction(self._root)
+            reader = self._statement_context.new_transaction(self._root)
             statement.done(reader.run(step.prepared, statement.parameters), self._batch_name)
         result = statement.result()
         result.notifications = statement.notifications(self._root)
@@ -249,9 +254,11 @@ class BatchedRun:
         context = replace(
             self._context,
             prepared=step.prepared,
-            on_reply=partial(self._answered, batch),
-            on_proposed=partial(self._proposed, batch) if self._statement.is_concurrent else None,
-            precondition=self._check_place,
+            on_reply=partial(self._on_reply, batch),
+            on_proposed=partial(self._on_proposed, batch)
+            if self._statement.is_concurrent
+            else None,
+            precondition=self._check_may_enter_log,
             run_seconds=0,
             is_draft=self._statement.batches < self._draft_count,
         )
@@ -262,7 +269,8 @@ class BatchedRun:
     def _fail(self, end: Exception | Reply) -> None:
         """End the statement with an error or a refusal, and say which batches remain committed."""
         statement = self._statement
-        self._end = None  # an error's traceback refers to this object, and would keep it alive
+        # An error's traceback refers to this object, and would keep it alive.
+        self._end_reason = None
         if isinstance(end, Reply):
             # Nothing that clients see is committed, so the gateway may send it again.
             if statement.batches <= self._draft_count:
@@ -273,10 +281,12 @@ class BatchedRun:
                 "the statement was not done",
                 code=codes.COMMIT_OUTCOME_UNKNOWN,
             )
-        shown = for_client(end)
-        if not isinstance(shown, GraphError):
-            shown = GraphError(shown.message, code=shown.code)
-        reason = self._transaction.aborted if shown.code == codes.TRANSACTION_TERMINATED else None
+        client_error = for_client(end)
+        if not isinstance(client_error, GraphError):
+            client_error = GraphError(client_error.message, code=client_error.code)
+        reason = (
+            self._transaction.aborted if client_error.code == codes.TRANSACTION_TERMINATED else None
+        )
         if reason is not None and reason().code == codes.MEMORY_POOL_OUT_OF_MEMORY:
-            shown = reason()
-        self._responder.fail(self._context, statement.ended(shown))
+            client_error = reason()
+        self._responder.fail(self._context, statement.ended(client_error))

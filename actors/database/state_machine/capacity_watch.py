@@ -20,6 +20,10 @@ small writes have a *reserve* of their own, which only they use up, and only whi
 
 In the names below, *room* is a server's free space, and a *trouble* is the text that describes a
 shortage.
+
+The state machine calls ``CapacityWatch.look`` periodically, and ``on_report`` for other servers'
+reports. The commit pipeline calls ``admit`` for each write set, which raises an error if the write
+does not fit.
 """
 
 from collections.abc import Callable, Collection
@@ -146,7 +150,7 @@ class CapacityWatch:
         self._own = _FreeSpace()
         self._rooms = {host.server_id: self._own}
         self._disk_full_since = 0.0
-        self._troubled = False  # whether the current shortage of memory has been logged
+        self._is_shortage_logged = False  # whether the current shortage of memory has been logged
         self._is_stalled = False  # whether it has been logged as an error
         self._had_room_at = clock()  # the last time with no shortage, or a large write admitted
         # Recently admitted large writes: (expected log index, added bytes, time of admission).
@@ -195,32 +199,32 @@ class CapacityWatch:
         """Recompute ``disk_refusal``, and tell the memory pool whether small writes must ask."""
         leads = bool(self._progress.leading_term)
         self.disk_refusal = self._disk_refusal() if leads else None
-        is_full = leads and any(room.memory_full for _, room in self._voters())
+        is_full = leads and any(room.memory_full for _, room in self._voter_spaces())
         self._pool.refusing = is_full or bool(self.disk_refusal)
 
     def _log_memory(self, now: float) -> None:
         """Log the beginning and the end of a memory shortage, and once that it lasts."""
         troubles = {s: text for s, r in self._rooms.items() if (text := r.memory_trouble(now))}
         if not troubles:
-            if self._troubled:
+            if self._is_shortage_logged:
                 log.info("there is room in memory again")
-            self._troubled = self._is_stalled = False
+            self._is_shortage_logged = self._is_stalled = False
             self._had_room_at = now
             return
         refuses_all = any(room.refuses_small_writes for room in self._rooms.values())
         if not self._is_stalled and (refuses_all or now - self._had_room_at >= STALLED_SECONDS):
             log.error("memory is short; delete data, or raise --memory_limit", servers=troubles)
             self._is_stalled = True
-        elif not self._troubled:
+        elif not self._is_shortage_logged:
             log.info("large writes have to wait for room in memory", servers=troubles)
-        self._troubled = True
+        self._is_shortage_logged = True
 
     @confined_to(MACHINE)
     def on_report(self, peer: int, report: DiskRoom | MemoryRoom) -> None:
         self._rooms.setdefault(peer, _FreeSpace()).update(report, self._clock())
         self._update_refusals()
 
-    def _voters(self) -> list[tuple[int, _FreeSpace]]:
+    def _voter_spaces(self) -> list[tuple[int, _FreeSpace]]:
         """The id and free space of this server, and of each voter that has reported lately."""
         return [
             (server, room)
@@ -243,7 +247,7 @@ class CapacityWatch:
     @property
     def free_disk_bytes(self) -> int | None:
         """The least free disk space of a voter, without the reserve; None before any report."""
-        free = [room.disk_free for _, room in self._voters() if room.when]
+        free = [room.disk_free for _, room in self._voter_spaces() if room.when]
         return max(min(free) - limits.DISK_FREE_BYTES_MIN, 0) if free else None
 
     @any_thread
@@ -259,7 +263,7 @@ class CapacityWatch:
         if self.disk_refusal:
             return ALL
         now = self._clock()
-        rooms = [room for _, room in self._voters()] if self._progress.leading_term else []
+        rooms = [room for _, room in self._voter_spaces()] if self._progress.leading_term else []
         if any(room.refuses_small_writes for room in rooms):
             return ADDING
         return LARGE if any(room.memory_trouble(now) for room in rooms) else ""
@@ -270,9 +274,11 @@ class CapacityWatch:
     def admit(self, database: ServerDatabase, write_set: WriteSet, encoded_bytes: int) -> None:
         """Reserve memory for a write set before it is proposed, or raise ``GraphError``."""
         # A tiny write needs no check, unless some server is short of space.
-        asks = encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema
-        if asks and (size_bytes := self.check(database, write_set, encoded_bytes)):
-            self._count(size_bytes, encoded_bytes)
+        needs_check = (
+            encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema
+        )
+        if needs_check and (size_bytes := self.check(database, write_set, encoded_bytes)):
+            self._charge_growth(size_bytes, encoded_bytes)
 
     @confined_to(MACHINE)
     def check(self, database: ServerDatabase, write_set: WriteSet, encoded_bytes: int) -> int:
@@ -289,7 +295,7 @@ class CapacityWatch:
     def has_disk_reserve(self, size_bytes: int = 0) -> bool:
         """Whether this leader and a majority have the disk space to log a deletion or a drop."""
         least = limits.DISK_FREE_BYTES_MIN // _LAST_DISK_DIVISOR + size_bytes
-        short = [room for _, room in self._voters() if room.disk_free < least]
+        short = [room for _, room in self._voter_spaces() if room.disk_free < least]
         has_room = self._own.disk_free >= least and 2 * len(short) < len(self._host.voters())
         return has_room or not self.disk_refusal
 
@@ -304,12 +310,12 @@ class CapacityWatch:
                 )
             )
         if self.disk_refusal:
-            for _, room in self._voters():
+            for _, room in self._voter_spaces():
                 room.disk_free -= encoded_bytes  # an estimate until the server's next report
 
     def _check_removal(self, size_bytes: int) -> None:
         """Raise ``GraphError`` if a voter lacks the memory to apply a write that only deletes."""
-        for server, room in self._voters():
+        for server, room in self._voter_spaces():
             memory = room.memory
             if memory and memory.data_bytes + size_bytes > LAST_FRACTION * memory.limit_bytes:
                 raise no_room(
@@ -324,9 +330,9 @@ class CapacityWatch:
     def reserve(self, size_bytes: int) -> None:
         """Reserve memory on all voters for data about to be proposed, or raise ``GraphError``."""
         self.check_growth(size_bytes)
-        self._count(size_bytes)
+        self._charge_growth(size_bytes)
 
-    def _count(self, size_bytes: int, encoded_bytes: int = 0) -> None:
+    def _charge_growth(self, size_bytes: int, encoded_bytes: int = 0) -> None:
         """Charge an accepted write's bytes against the free memory of all voters."""
         if size_bytes > SMALL_GROWTH_BYTES:
             self._had_room_at = self._clock()
@@ -335,7 +341,7 @@ class CapacityWatch:
                 (self._progress.applied_index + entries, size_bytes, self._clock())
             )
         elif self._pool.refusing:
-            for _, room in self._voters():
+            for _, room in self._voter_spaces():
                 if room.memory_full:
                     room.reserve_used_bytes += size_bytes + _ENTRY_BYTES
 
@@ -344,17 +350,19 @@ class CapacityWatch:
         """Raise ``GraphError`` if ``size_bytes`` more would exceed ``part`` of a voter's limit."""
         if size_bytes and self.disk_refusal:
             raise no_room(self.disk_refusal)
-        small = size_bytes <= SMALL_GROWTH_BYTES
-        if not size_bytes or (small and not self._pool.refusing):
+        is_small = size_bytes <= SMALL_GROWTH_BYTES
+        if not size_bytes or (is_small and not self._pool.refusing):
             return
         now = self._clock()
-        for server, room in self._voters():
+        for server, room in self._voter_spaces():
             if (memory := room.memory) is None:
                 continue
             # Add the admitted large writes that this server's measurement does not include yet.
-            coming = sum(size for index, size, _ in self._admitted if index > memory.index)
-            fits = memory.data_bytes + coming + size_bytes <= part * memory.limit_bytes
-            if room.refuses_small_writes if small else not fits:
+            unmeasured_bytes = sum(
+                size for index, size, _ in self._admitted if index > memory.index
+            )
+            fits = memory.data_bytes + unmeasured_bytes + size_bytes <= part * memory.limit_bytes
+            if room.refuses_small_writes if is_small else not fits:
                 room.refused_at = now
                 if self._pool.has_program:
                     raise no_room(_process_text(memory, size_bytes, self._graphs_bytes()))
@@ -374,7 +382,7 @@ class CapacityWatch:
         if self._own.disk_full:
             leader = f"server {self._host.server_id}{group}, which leads,"
             return _disk_text(leader, self._own.disk_free)
-        full = {server: room.disk_free for server, room in self._voters() if room.disk_full}
+        full = {server: room.disk_free for server, room in self._voter_spaces() if room.disk_full}
         if not full or 2 * (len(voters) - len(full)) > len(voters):
             return None
         names = ", ".join(str(server) for server in sorted(full))
@@ -390,7 +398,9 @@ class CapacityWatch:
         if not self._own.disk_full:
             return ()
         voters: Collection[int] = self._host.voters()
-        others = sorted(set(voters) - {server for server, room in self._voters() if room.disk_full})
+        others = sorted(
+            set(voters) - {server for server, room in self._voter_spaces() if room.disk_full}
+        )
         if 2 * len(others) <= len(voters):
             return ()
         return tuple(

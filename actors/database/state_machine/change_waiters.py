@@ -104,8 +104,8 @@ class ChangeWaiters:
 
     def park(self, context: RequestContext) -> None:
         """Keep a request until its database is written. If it has been already, go on at once."""
-        if not self._has_seen_all(context):
-            self._release([context])
+        if not self._is_up_to_date(context):
+            self._start_reads([context])
             return
         if self.count >= limits.CHANGE_WAITERS_MAX:
             self._responder.reply(context, context.reply(Status.OVERLOADED))
@@ -118,7 +118,7 @@ class ChangeWaiters:
         self._due_at = min(self._due_at, waiter.latest)
         self.count += 1
 
-    def _has_seen_all(self, context: RequestContext) -> bool:
+    def _is_up_to_date(self, context: RequestContext) -> bool:
         """Whether this leader knows of no commit after the position that a request names."""
         if not self._log.leading_term or context.bound_in != self._names.names_version:
             return False
@@ -142,10 +142,10 @@ class ChangeWaiters:
         if not self._parked:
             return
         if not self._log.leading_term:
-            self._release(self._take(lambda waiter: True))
+            self._start_reads(self._remove_waiters(lambda waiter: True))
             return
         if has_new_names:
-            self._release(self._take(self._has_lost_its_database))
+            self._start_reads(self._remove_waiters(self._has_lost_its_database))
         written = [
             database
             for database, parked in self._parked.items()
@@ -153,7 +153,7 @@ class ChangeWaiters:
         ]
         woken = [waiter.context for one in written for waiter in self._parked.pop(one).waiters]
         self.count -= len(woken)
-        self._release(woken)
+        self._start_reads(woken)
 
     def _has_lost_its_database(self, waiter: _Waiter) -> bool:
         """Whether a request would now be refused, or its name would mean another database."""
@@ -171,10 +171,10 @@ class ChangeWaiters:
             return 0.0
         now = self._clock()
         if now >= self._due_at:
-            self._release(self._take(lambda waiter: waiter.earliest <= now))
+            self._start_reads(self._remove_waiters(lambda waiter: waiter.earliest <= now))
         return max(self._due_at - now, _TIMER_SECONDS_MIN) if self._parked else 0.0
 
-    def _take(self, is_wanted: Callable[[_Waiter], bool]) -> list[RequestContext]:
+    def _remove_waiters(self, is_wanted: Callable[[_Waiter], bool]) -> list[RequestContext]:
         """Remove and return the parked requests that ``is_wanted`` selects."""
         taken: list[RequestContext] = []
         self._due_at = inf
@@ -192,7 +192,7 @@ class ChangeWaiters:
         self.count -= len(taken)
         return taken
 
-    def _release(self, contexts: list[RequestContext]) -> None:
+    def _start_reads(self, contexts: list[RequestContext]) -> None:
         """Start the second stage of these requests, with one confirmation for all of them."""
         if not self._parked:
             self._due_at = inf

@@ -5,6 +5,10 @@ They concern databases, users, functions, groups and restores.
 The leader decides on a command from the committed state. So commands are executed one at a time:
 the next one waits until the previous one's proposal is committed. A command that needs long work
 leaves the queue while a query thread does the work, and is then executed again with the result.
+
+The entry points are ``CommandQueue.submit`` and ``run_pending``. ``_execute`` hands each kind of
+command to the code that decides it: CREATE DATABASE goes to ``_change_databases``, MERGE BRANCH to
+``forks/branching.py``, CREATE USER to ``user_registry.py``, and so on.
 """
 
 from collections import deque
@@ -140,10 +144,10 @@ class CommandQueue:
             runtime.clock,
             self._resume,
         )
-        self._steps = StateSteps(databases, writer, responder, guard, runtime)
+        self._state_steps = StateSteps(databases, writer, responder, guard, runtime)
         # Each command is paired with the result that a query thread prepared for it, or None.
         self.waiting: deque[tuple[RequestContext, object]] = deque()
-        self._proposed = 0  # the replica's version after the last command
+        self._last_command_version = 0  # the replica's version after the last command
 
     def submit(self, context: RequestContext) -> None:
         if len(self.waiting) >= WAITING_MAX:
@@ -176,7 +180,7 @@ class CommandQueue:
                     self._execute(context, prepared)
                 except Exception as error:
                     self._responder.fail(context, error)
-                self._proposed = replica.version
+                self._last_command_version = replica.version
 
     def sweep(self) -> None:
         """Drop expired branches and history, unless a command's log entry is still pending."""
@@ -188,7 +192,7 @@ class CommandQueue:
             self._branching.drop_expired()
         self._past.sweep(may_propose=may_propose and replica.version == version)
         if replica.version != version:
-            self._proposed = replica.version
+            self._last_command_version = replica.version
 
     def migrate_graphs(self) -> bool:
         """Take a step in the migration of old data. Return whether the next may follow."""
@@ -199,7 +203,7 @@ class CommandQueue:
             self._replica, self._writer, self._runtime.clock()
         )
         if self._replica.version != version:
-            self._proposed = self._replica.version
+            self._last_command_version = self._replica.version
         return has_advanced
 
     def migrate_privileges(self) -> None:
@@ -208,7 +212,7 @@ class CommandQueue:
             return
         if (change := self._replica.upgrade.change_of(self._replica.users)) and self._may_migrate():
             self._writer.propose(log_commands.encode(UsersChanged(change, NOBODY)))
-            self._proposed = self._replica.version
+            self._last_command_version = self._replica.version
 
     def _may_migrate(self) -> bool:
         return self._may_propose() and self._writer.room.has_disk_reserve()
@@ -219,7 +223,7 @@ class CommandQueue:
         A restore proposes its last entry after its command has run, and may change the directory.
         """
         writer = self._writer
-        is_settled = self._replica.is_settled(self._proposed)
+        is_settled = self._replica.is_settled(self._last_command_version)
         return is_settled and writer.has_room() and not writer.changes_directory
 
     def _execute(self, context: RequestContext, prepared: object) -> None:
@@ -299,11 +303,11 @@ class CommandQueue:
         if self._writer.room.disk_refusal and not only_reads:
             raise no_room(self._writer.room.disk_refusal)
         if isinstance(statement, StandbyStatus):
-            self._steps.status(context, statement.report, replica.standby)
+            self._state_steps.status(context, statement.report, replica.standby)
         elif isinstance(statement, DenialsWanted):
-            self._steps.denials(context, statement.contents, replica.users, replica.functions)
+            self._state_steps.denials(context, statement.contents, replica.users, replica.functions)
         elif isinstance(statement, AccessRequest):
-            self._steps.access(context, statement, replica.users, replica.standby)
+            self._state_steps.access(context, statement, replica.users, replica.standby)
         else:
             self._restorer.execute(context, statement)
 

@@ -74,8 +74,8 @@ def find_entries(
         entries = ()
     elif asked.after >= log.base_index:
         entries = log.slice(asked.after + 1, committed, asked.bytes_max, ENTRIES_MAX)
-        if (end := _last_end(log, asked.after)) < asked.after:
-            first_fragment = log.entry(end + 1)
+        if (command_end := _last_end(log, asked.after)) < asked.after:
+            first_fragment = log.entry(command_end + 1)
     elif unarchived is not None and asked.after < unarchived.last_index:
         found = find_entries(unarchived, asked)
         entries = found.entries

@@ -67,7 +67,7 @@ CHEAP_BYTES = 32 * 2**20
 BULK_ENTRY_BYTES = 128 * 1024
 
 
-def _joined(digests: list[bytes]) -> bytes:
+def _combined_digest(digests: list[bytes]) -> bytes:
     """Combine several graphs' digests. A single digest is unchanged, as in formats 1 to 3."""
     if len(digests) == 1:
         return digests[0]
@@ -120,23 +120,23 @@ class DigestWatch:
         self._new_throttle = new_throttle or partial(Throttle, clock, lambda _: None, lambda: True)
         self._lock = threading.Lock()
         # Shared with the query thread, under the lock.
-        self._found: dict[int, bytes] = {}  # this server's digests, keyed by log index
+        self._own_digests: dict[int, bytes] = {}  # this server's digests, keyed by log index
         # The next state to digest.
-        self._root: tuple[int, Sequence[Root | StoredRoot]] | None = None
+        self._waiting_graphs: tuple[int, Sequence[Root | StoredRoot]] | None = None
         # Whether a digest is being taken, which keeps an earlier state and its files in use.
         self.is_busy = False
         self._scrub_round = 0
         self._interval_factor = 1.0  # the factor by which the interval is lengthened
         # Only the state machine's thread uses these fields.
-        self._asked_at = 0  # index of the newest DigestAsked
+        self._asked_index = 0  # index of the newest DigestAsked
         self._asked_when = clock()
         self._bulk_when = -inf
-        self._closed = 0  # the log index of the newest digest that a majority agreed on
+        self._agreed_index = 0  # the log index of the newest digest that a majority agreed on
         # The majority's digests that still await comparison with this server's, by log index.
         self._agreed: dict[int, tuple[bytes, int]] = {}
         self._reports: dict[int, dict[int, bytes]] = {}  # the voters' digests, by log index
         # When this server last sent its digest, or proposed a decision.
-        self._spoke_when = 0.0
+        self._last_sent_when = 0.0
         self.undecided = 0  # the log index as of which the voters differ without a majority, or 0
         self.compared = 0  # the number of comparisons in which this server matched the majority
 
@@ -154,31 +154,31 @@ class DigestWatch:
 
     def asked(self, index: int, *roots: Root | StoredRoot) -> None:
         """Start computing the one digest of ``roots``, the graphs as of log index ``index``."""
-        self._asked_at, self._asked_when = index, self._clock()
+        self._asked_index, self._asked_when = index, self._clock()
         with self._lock:
-            self._root = (index, roots)
+            self._waiting_graphs = (index, roots)
             if self.is_busy:
                 return
             self.is_busy = True
-        self._run(self._take)
+        self._run(self._compute_waiting_digests)
 
-    def _take(self) -> None:
+    def _compute_waiting_digests(self) -> None:
         """Compute the digest of the newest waiting root, in a query thread.
 
         Older ones are skipped.
         """
         while True:
             with self._lock:
-                if self._root is None:
+                if self._waiting_graphs is None:
                     self.is_busy = False
                     return
-                (index, roots), self._root = self._root, None
+                (index, roots), self._waiting_graphs = self._waiting_graphs, None
                 self._scrub_round += 1
                 scrub_round = self._scrub_round
             throttle = self._new_throttle()
             rest = partial(_rest_if_costly, throttle)
             try:
-                digest = _joined(
+                digest = _combined_digest(
                     [quick_digest(opened(one, unfilled_index), scrub_round, rest) for one in roots]
                 )
             except DamageError:
@@ -188,15 +188,15 @@ class DigestWatch:
                 self._interval_factor = min(
                     max(1.0, throttle.worked_seconds / CHEAP_SECONDS), INTERVAL_FACTOR_MAX
                 )
-                self._found[index] = digest
-                while len(self._found) > KEPT_MAX:
-                    del self._found[min(self._found)]
+                self._own_digests[index] = digest
+                while len(self._own_digests) > KEPT_MAX:
+                    del self._own_digests[min(self._own_digests)]
 
     def agreed(self, decision: DigestAgreed, at: int) -> None:
         """Record the digest that a majority agreed on, which is in the log at index ``at``."""
-        self._closed = max(self._closed, decision.index)
+        self._agreed_index = max(self._agreed_index, decision.index)
         self.undecided = 0
-        self._reports = {i: r for i, r in self._reports.items() if i > self._closed}
+        self._reports = {i: r for i, r in self._reports.items() if i > self._agreed_index}
         self._agreed[decision.index] = (decision.digest, at)
         while len(self._agreed) > KEPT_MAX:
             del self._agreed[min(self._agreed)]
@@ -204,14 +204,14 @@ class DigestWatch:
     def reset(self) -> None:
         """Forget all digests, because a snapshot has replaced the state that they describe."""
         with self._lock:
-            self._found.clear()
-            self._root = None
+            self._own_digests.clear()
+            self._waiting_graphs = None
         self._agreed.clear()
 
     def divergence(self) -> Divergence | None:
         """Describe the mismatch if a digest of this server differs from the majority's."""
         for index, (digest, at) in list(self._agreed.items()):
-            own = self._own(index)
+            own = self._own_digest(index)
             if own is None:
                 continue  # this server's digest is not computed yet, and may never be
             del self._agreed[index]
@@ -224,27 +224,31 @@ class DigestWatch:
             self.compared += 1
         return None
 
-    def _own(self, index: int) -> bytes | None:
+    def _own_digest(self, index: int) -> bytes | None:
         with self._lock:
-            return self._found.get(index)
+            return self._own_digests.get(index)
 
     # ----------------------------------------------------------------- following
 
     def report(self) -> DigestFound | None:
         """This server's digest, if it is due to be sent to the leader; else None."""
-        index = self._asked_at
-        own = self._own(index)
+        index = self._asked_index
+        own = self._own_digest(index)
         now = self._clock()
-        if own is None or index <= self._closed or now - self._spoke_when < REPEAT_SECONDS:
+        if (
+            own is None
+            or index <= self._agreed_index
+            or now - self._last_sent_when < REPEAT_SECONDS
+        ):
             return None
-        self._spoke_when = now
+        self._last_sent_when = now
         return DigestFound(index, own)
 
     # ----------------------------------------------------------------- leading
 
     def reported(self, peer: int, found: DigestFound) -> None:
         """Record the digest that a follower has reported."""
-        if found.index <= self._closed:
+        if found.index <= self._agreed_index:
             return
         self._reports.setdefault(found.index, {})[peer] = found.digest
         while len(self._reports) > KEPT_MAX:
@@ -258,9 +262,9 @@ class DigestWatch:
         """
         now = self._clock()
         waited = now - self._asked_when
-        is_undecided = self._asked_at > self._closed
+        is_undecided = self._asked_index > self._agreed_index
         return (
-            applied_index - self._asked_at >= self._entries
+            applied_index - self._asked_index >= self._entries
             and waited >= self._seconds * self._interval_factor
             and (
                 now - self._bulk_when >= self._seconds
@@ -271,18 +275,18 @@ class DigestWatch:
 
     def decision(self, voters: Collection[int]) -> DigestAgreed | None:
         """The digest on which a majority agrees, if the leader should propose it now; else None."""
-        index = self._asked_at
-        own = self._own(index)
-        if own is None or index <= self._closed:
+        index = self._asked_index
+        own = self._own_digest(index)
+        if own is None or index <= self._agreed_index:
             return None
         reports = {**self._reports.get(index, {}), self._id: own}
         counts = Counter(d for voter, d in reports.items() if voter in voters)
         digest, count = counts.most_common(1)[0] if counts else (b"", 0)
         if 2 * count > len(voters):
             now = self._clock()
-            if now - self._spoke_when < REPEAT_SECONDS:
+            if now - self._last_sent_when < REPEAT_SECONDS:
                 return None
-            self._spoke_when = now
+            self._last_sent_when = now
             return DigestAgreed(index, digest)
         if sum(counts.values()) == len(voters) and self.undecided != index:
             self.undecided = index

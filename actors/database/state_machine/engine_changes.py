@@ -57,7 +57,7 @@ def engine_change(context: RequestContext, replica: Replica, settings: QuerySett
         if runs_code and request.name in replica.functions:
             # The stored record keeps the function's code for other versions of Python.
             registration = joined_registration(replica.functions[request.name], registration)
-        _check(request.name, registration, replica)
+        _check_registration(request.name, registration, replica)
         if runs_code:
             read_registration(registration).load()
     except ValueError as error:
@@ -68,7 +68,7 @@ def engine_change(context: RequestContext, replica: Replica, settings: QuerySett
     return log_commands.encode(change)
 
 
-def _check(name: str, registration: bytes, replica: Replica) -> None:
+def _check_registration(name: str, registration: bytes, replica: Replica) -> None:
     """Raise unless a function may be registered, or removed if ``registration`` is empty."""
     functions = replica.functions
     if not registration:

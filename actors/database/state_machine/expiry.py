@@ -15,6 +15,11 @@ Databases take turns, one transaction at a time, so clients' writes wait for one
 A batch that fails is halved until one entity is left. That entity counts as *refused*; a trigger
 may be protecting it, for example. Later runs skip it for a while, so that it does not keep other
 entities from expiring.
+
+For example, a node with the label ``TTL`` and a ``ttl`` property in the past is deleted by the
+first run after that time. The entry point is ``Expiry.sweep``, which the state machine calls
+periodically. The *head* is the leader's newest graph, and the *directory* the replicated list of
+databases.
 """
 
 from functools import partial
@@ -142,7 +147,7 @@ class _ExpiryRun(Struct):
             self.refused.ids[batch.entity].update(ids)
 
 
-class _Ended(Struct, frozen=True):
+class _LastRun(Struct, frozen=True):
     """The result of a database's last run, which lets an idle database skip most later runs."""
 
     moment: int = 0
@@ -180,7 +185,7 @@ class Expiry:
         self._waiting: dict[ServerDatabase, _ExpiryRun] = {}  # in round-robin order
         # The running deletion of each database: its start time and its callback.
         self.writing: dict[ServerDatabase, tuple[float, Then]] = {}
-        self._ended: dict[ServerDatabase, _Ended] = {}
+        self._last_runs: dict[ServerDatabase, _LastRun] = {}
         self._nodes_deleted = self._relationships_deleted = self._failures = 0
 
     def storage_items(self) -> list[tuple[str, int]]:
@@ -196,8 +201,8 @@ class Expiry:
         """Start deleting expired entities in the databases whose TTL schedule is due."""
         databases = self._databases
         time_of_day = self._runtime.time_of_day()
-        ended = self._ended
-        self._ended = {}
+        ended = self._last_runs
+        self._last_runs = {}
         if not self._progress.leading_term:
             self._waiting.clear()
             return
@@ -205,11 +210,11 @@ class Expiry:
             database = databases.get(record.number)
             if database is not None and record.ttl_runs is not None:
                 moment = ttl.last_run(*record.ttl_runs, time_of_day)
-                last = self._ended[database] = ended.get(database) or _Ended()
+                last = self._last_runs[database] = ended.get(database) or _LastRun()
                 is_running = database in self.writing or database in self._waiting
                 if not is_running and (run := last.next_run(database, moment, now)):
                     self._waiting[database] = run
-        self._go_on()
+        self._start_next_deletion()
 
     def run_pending(self) -> None:
         """Abort pending deletions in databases where TTL was stopped.
@@ -220,7 +225,7 @@ class Expiry:
             if _has_stopped(database):
                 self._own_writes.terminate(then)
 
-    def _go_on(self) -> None:
+    def _start_next_deletion(self) -> None:
         """Start the next database's transaction, unless one was started a moment ago."""
         for database in list(islice(self._waiting, LOOKS_MAX)):
             since = self._clock() - PATIENCE_SECONDS
@@ -234,13 +239,13 @@ class Expiry:
                 self._failures += 1
                 run.failures = FAILURES_MAX
                 run.error = error.message
-                self._end(database, run)
+                self._end_run(database, run)
 
     def _take_turn(self, database: ServerDatabase, run: _ExpiryRun) -> None:
         """Start a database's next deletion, or end its run if nothing is left."""
         batch = run.next_batch(database.head)
         if batch is None:
-            self._end(database, run)
+            self._end_run(database, run)
         elif batch.is_hub and self._may_be_prolonged(database, batch.ids[0]):
             self._waiting[database] = run
         else:
@@ -261,11 +266,11 @@ class Expiry:
         query = _DELETE_ATTACHED if batch.is_hub else _DELETE[batch.entity]
         request = Begin(statement=Statement(query), metadata=_METADATA)
         parameters = {"ids": batch.ids, "ms": run.moment * 1_000, "limit": ATTACHED_MAX}
-        then = partial(self._written, database, run, batch)
+        then = partial(self._on_deletion_done, database, run, batch)
         self.writing[database] = self._clock(), then
         self._own_writes.start(database, request, parameters, then)
 
-    def _written(
+    def _on_deletion_done(
         self,
         database: ServerDatabase,
         run: _ExpiryRun,
@@ -287,9 +292,9 @@ class Expiry:
             if run.refused:
                 database.stalls.note(Cause.NOT_EXPIRED, "", 1)
         self._waiting[database] = run
-        self._go_on()
+        self._start_next_deletion()
 
-    def _end(self, database: ServerDatabase, run: _ExpiryRun) -> None:
+    def _end_run(self, database: ServerDatabase, run: _ExpiryRun) -> None:
         """Record the end of a database's run, and report the entities that were not deleted."""
         refused = run.refused
         now = self._clock()
@@ -301,14 +306,14 @@ class Expiry:
             pause = max(RETRY_SECONDS, REFUSED_SECONDS * len(refused))
             refused.retry_at = min(refused.retry_at, now + pause)
         if has_given_up:
-            ended = _Ended(run.moment, refused, now + RETRY_SECONDS)
+            ended = _LastRun(run.moment, refused, now + RETRY_SECONDS)
         else:
             has_implausible = next(ttl.implausible(database.head), None) is not None
             database.stalls.note(Cause.IMPLAUSIBLE_TTL, "", has_implausible)
             # Record no version (-1) if the head has uncommitted writes, since they may be undone.
             version = database.version if database.version == database.view_version else -1
-            ended = _Ended(run.moment, refused, -inf, version, ttl.next_expiry(database.head))
-        self._ended[database] = ended
+            ended = _LastRun(run.moment, refused, -inf, version, ttl.next_expiry(database.head))
+        self._last_runs[database] = ended
 
 
 def _has_stopped(database: ServerDatabase) -> bool:

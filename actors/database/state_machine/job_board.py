@@ -1,5 +1,9 @@
 """Records the progress that background jobs report, and shows their health (``jobs/DESIGN.md``).
 
+A *job* is a program that runs beside the cluster, such as a scheduled backup or a log archiver. It
+sends ``ReportJob`` requests, which ``JobBoard.submit`` checks and proposes to the log.
+``JobBoard.rows`` lists the jobs for operators, and ``notes`` has their problems for SHOW SERVERS.
+
 Reports do not wait in the queue of commands, where each would hold up the others for a round trip.
 So the leader may decide on a report while the previous one is uncommitted. That is harmless,
 because every report has the job's whole state.
@@ -86,7 +90,7 @@ class JobBoard:
         self._jobs: Jobs = {}
         # The minute of the monotonic clock, and how many reports each job has sent in it.
         self._minute = 0
-        self._counts = Counter[str]()
+        self._reports_this_minute = Counter[str]()
 
     def observe(self, jobs: Jobs) -> None:
         """Take the replica's jobs after each change, and begin to measure new stamps' ages."""
@@ -143,13 +147,13 @@ class JobBoard:
 
     def _decisions(self) -> Iterator[tuple[Job, JobDecision]]:
         has_gap = self._archiving.has_gap
-        for job in self._current():
+        for job in self._live_jobs():
             decision = judge(job, self._ages.age)
             if has_gap and job.kind is JobKind.ARCHIVE:
                 decision = decision._replace(problems=tuple(p + _LOST for p in decision.problems))
             yield job, decision
 
-    def _current(self) -> list[Job]:
+    def _live_jobs(self) -> list[Job]:
         """The jobs that have not lapsed, and whose databases exist."""
         directory = self._databases.directory
         return [
@@ -189,9 +193,9 @@ class JobBoard:
             return
         try:
             if isinstance(request, ForgetJob):
-                change = self._forget(request)
+                change = self._change_to_forget(request)
             else:
-                change = self._report(context.request_as(ReportJob))
+                change = self._change_for_report(context.request_as(ReportJob))
         except Exception as error:
             self._responder.fail(context, error)
             return
@@ -202,11 +206,11 @@ class JobBoard:
             payload = log_commands.encode(JobsChanged(change, transaction_id(context)))
             self._writer.propose(payload, [(context, reply)])
 
-    def _forget(self, request: ForgetJob) -> JobsChange:
-        named = (job for job in self._current() if request.job in (job.id, job.name or job.id))
+    def _change_to_forget(self, request: ForgetJob) -> JobsChange:
+        named = (job for job in self._live_jobs() if request.job in (job.id, job.name or job.id))
         return JobsChange(dropped=tuple(job.id for job in named if self._manages(request, job)))
 
-    def _report(self, request: ReportJob) -> JobsChange:
+    def _change_for_report(self, request: ReportJob) -> JobsChange:
         """Check a job's report, and return the change that stores it and drops lapsed jobs."""
         report = decode_report(request.report)
         guard = self._guard
@@ -215,7 +219,7 @@ class JobBoard:
         number = record.number if record else None
         identity = report.kind, report.name, number, guard.identity(request)
         id = job_id(*identity, group)
-        current = {job.id: job for job in self._current()}
+        current = {job.id: job for job in self._live_jobs()}
         dropped = self._jobs.keys() - current.keys() - {id}
         if (job := current.get(id)) is None:
             if report.only_if_known:
@@ -279,9 +283,9 @@ class JobBoard:
     def _check_rate(self, id: str) -> None:
         """Count a job's report, and raise ``GraphError`` if it has sent too many this minute."""
         if (minute := int(self._clock() // 60)) != self._minute:
-            self._minute, self._counts = minute, Counter()
-        self._counts[id] += 1
-        if self._counts[id] > REPORTS_PER_MINUTE_MAX:
+            self._minute, self._reports_this_minute = minute, Counter()
+        self._reports_this_minute[id] += 1
+        if self._reports_this_minute[id] > REPORTS_PER_MINUTE_MAX:
             raise GraphError(
                 f"A job may report at most {REPORTS_PER_MINUTE_MAX} times a minute. Nothing was "
                 "done.",

@@ -71,14 +71,14 @@ class KeptViews:
         If the index is not applied yet, the call is deferred until it is, or until a timeout.
         """
         if index <= self._replica().applied_index:
-            then(self._view(number, index))
+            then(self._view_if_available(number, index))
         elif len(self._waits) >= WAITS_MAX:
             then(None)
         else:
             self._waits.append((number, index, then, self._clock() + WAIT_SECONDS))
             self._replica().listen(self.serve)
 
-    def _view(self, number: int, index: int) -> View | None:
+    def _view_if_available(self, number: int, index: int) -> View | None:
         replica = self._replica()
         if (database := replica.databases.get(number)) is not None and database.is_available:
             with suppress(GraphError):
@@ -94,17 +94,17 @@ class KeptViews:
     def want(self, views: Iterable[tuple[int, int]]) -> None:
         """Keep recent views for a while, and also ``views``: (database number, log index) pairs."""
         self._wanted_until = self._clock() + WANTED_SECONDS
-        self._recent()
+        self._recent_views()
         for number, index in views:
             if (database := self._replica().databases.get(number)) is not None:
-                self.find(number, index, partial(self._name, (database, index)))
+                self.find(number, index, partial(self._keep_named_view, (database, index)))
 
-    def _name(self, key: tuple[ServerDatabase, int], view: View | None) -> None:
+    def _keep_named_view(self, key: tuple[ServerDatabase, int], view: View | None) -> None:
         """Keep a view that a reader has asked for, unless too many are kept."""
         if view is not None and (key in self._named or len(self._named) < limits.TRANSACTIONS_MAX):
             self._named[key] = view, self._wanted_until
 
-    def _recent(self) -> deque[tuple[ServerDatabase, View, int]]:
+    def _recent_views(self) -> deque[tuple[ServerDatabase, View, int]]:
         """Return the recent views, and begin to collect them if that was not being done."""
         databases = self._replica().databases
         if databases.replaced_views is None:
@@ -118,8 +118,8 @@ class KeptViews:
         applied = replica.applied_index
         self._watches = {number: end for number, end in self._watches.items() if now < end}
         for number in self._watches:
-            recent = self._recent()
-            view = self._view(number, applied)
+            recent = self._recent_views()
+            view = self._view_if_available(number, applied)
             # Only a leader's views have a term, and a leader collects its replaced views itself.
             if view and not view.term and (database := replica.databases.get(number)):
                 recent.append((database, view, applied + 1))
@@ -129,7 +129,7 @@ class KeptViews:
             if index > applied and now < end:
                 self._waits.append((number, index, then, end))
             else:
-                then(self._view(number, index) if index <= applied else None)
+                then(self._view_if_available(number, index) if index <= applied else None)
         replica.listen(self.serve if self._watches or self._waits else None)
 
     def sweep(self, oldest: dict[ServerDatabase, int], *, has_room: bool = True) -> None:
@@ -141,7 +141,7 @@ class KeptViews:
             replica.databases.replaced_views = None
             self._named = {}
             return
-        recent = self._recent()
+        recent = self._recent_views()
         while recent and recent[0][2] <= self._swept_index and not self._watches:
             recent.popleft()
         self._swept_index = replica.applied_index

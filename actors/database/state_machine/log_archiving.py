@@ -102,7 +102,7 @@ class LogArchiving:
         self._pending: LogArchived | None = None
         self._proposed_at = -NOTE_SECONDS
         # The term of an archiver's last poll, and the time until which it counts as running.
-        self._heard = -1, 0.0
+        self._last_poll = -1, 0.0
         self._reported_index = 0  # the index that an archiver last reported to this server
         self.lost = 0  # the entries after this index were dropped before they were archived
 
@@ -119,23 +119,25 @@ class LogArchiving:
             if with_users:
                 for action in (_P.SHOW_USER, _P.SHOW_PRIVILEGE):
                     self._guard.require(context.request, action)
-            after = _number(context, "after", -1)
-            index, time_ms = (_number(context, name) for name in ("archived", "archived_ms"))
+            after = _integer_parameter(context, "after", -1)
+            index, time_ms = (
+                _integer_parameter(context, name) for name in ("archived", "archived_ms")
+            )
         except (GraphError, BoltError) as error:
             self._responder.fail(context, error)
             return
         # An archive that is ahead of this log belongs to another cluster. The answer tells it so.
         if 0 < index <= self._log.applied_index:
-            self._note(LogArchived(index, time_ms))
+            self._record_position(LogArchived(index, time_ms))
             self._reported_index = index
             # A negative index means that the archiver wants no more entries.
             seconds = SILENT_SECONDS if after >= 0 else 0.0
-            self._heard = self._log.leading_term, self._runtime.clock() + seconds
+            self._last_poll = self._log.leading_term, self._runtime.clock() + seconds
         cluster_id = self._log.cluster_id
         whole_index = self._log.whole_index
 
         def answer(found: EntriesFound) -> None:
-            entries = _blanked(found, _OF_JOBS if with_users else _OF_JOBS + _OF_USERS)
+            entries = _without_commands(found, _OF_JOBS if with_users else _OF_JOBS + _OF_USERS)
             packed = None if found.entries is None else log_file.encode_entries(entries)
             row = [cluster_id, min(found.begin, whole_index), packed]
             body = _PACKER.pack([["cluster", "begin", "entries"], [row]])
@@ -149,7 +151,7 @@ class LogArchiving:
             )
         )
 
-    def _note(self, report: LogArchived) -> None:
+    def _record_position(self, report: LogArchived) -> None:
         """Remember an archiver's position, and propose it once every ``NOTE_SECONDS``."""
         if self._pending is None or report.index < self._pending.index:
             self._pending = report
@@ -180,13 +182,13 @@ class LogArchiving:
     @property
     def has_stopped(self) -> bool:
         """Whether no archive seems to fetch the log at present."""
-        term, until = self._heard
+        term, until = self._last_poll
         if term == self._log.leading_term:
             return self._runtime.clock() >= until
         return self._runtime.time_of_day() - self._log.archived.time_ms / 1000 > STOPPED_SECONDS
 
 
-def _blanked(found: EntriesFound, classes: tuple[type, ...]) -> Iterator[Entry]:
+def _without_commands(found: EntriesFound, classes: tuple[type, ...]) -> Iterator[Entry]:
     """Yield the entries, with the commands of these classes replaced by one without effect."""
     first = found.first_fragment
     for entry in found.entries or ():
@@ -206,7 +208,7 @@ def _blanked(found: EntriesFound, classes: tuple[type, ...]) -> Iterator[Entry]:
             first = None
 
 
-def _number(context: RequestContext, name: str, least: int = 0) -> int:
+def _integer_parameter(context: RequestContext, name: str, least: int = 0) -> int:
     """Read an integer parameter of a request. Raises ``GraphError`` if it is below ``least``."""
     value = context.parameters.get(name)
     if type(value) is not int or value < least:

@@ -394,7 +394,7 @@ def _renews_a_branch(command: Command) -> bool:
 _U16 = _number(2)
 _U32 = _number(4)
 _U64 = _number(8)
-_WHO = _PayloadField(
+_TRANSACTION_ID = _PayloadField(
     _ID.size, lambda who: _ID.pack(*who), lambda data: TransactionId(*_ID.unpack(data))
 )
 _RESTORE = _PayloadField(16, bytes.fromhex, memoryview.hex)
@@ -419,10 +419,10 @@ _RENEWAL = _PayloadField(
 _WRITE_SETS = _PayloadField(
     None,
     lambda parts: b"".join([_COUNT.pack(len(part)) + part for part in parts]),
-    lambda data: _parts_from(bytes(data), 0),
+    lambda data: _length_prefixed_parts(bytes(data), 0),
 )
 _MIGRATED = {"rules": _packed(dict[str, bytes]), "graphs": _packed(tuple[int, ...])}
-_ENDED = {"restore": _RESTORE, "size": _U64, "transaction": _WHO}
+_ENDED = {"restore": _RESTORE, "size": _U64, "transaction": _TRANSACTION_ID}
 
 # Maps each entry kind to its command class and its fields in order. If a class has several kinds,
 # the encoder picks the first that includes every field with a non-default value.
@@ -433,24 +433,27 @@ _LAYOUTS: dict[int, tuple[Any, dict[str, _PayloadField]]] = {
     6: (RestorePart, {"restore": _RESTORE, "offset": _U64, "data": _REST._replace(is_valid=len)}),
     7: (RestoreEnded, _ENDED),
     8: (RestoreDropped, {"restore": _RESTORE}),
-    9: (FunctionChanged, {"transaction": _WHO, "name": _TEXT, "registration": _BYTES}),
+    9: (FunctionChanged, {"transaction": _TRANSACTION_ID, "name": _TEXT, "registration": _BYTES}),
     10: (FormatRaised, {"format": _U16}),
-    11: (UsersChanged, {"transaction": _WHO, "change": _change(UserChange)}),
+    11: (UsersChanged, {"transaction": _TRANSACTION_ID, "change": _change(UserChange)}),
     13: (LogArchived, {"index": _U64, "time_ms": _U64}),
-    14: (LanguageChanged, {"transaction": _WHO, "version": _number(1, {5, 25}.__contains__)}),
-    16: (DatabasesChanged, {"transaction": _WHO, "change": _change(DirectoryChange)}),
+    14: (
+        LanguageChanged,
+        {"transaction": _TRANSACTION_ID, "version": _number(1, {5, 25}.__contains__)},
+    ),
+    16: (DatabasesChanged, {"transaction": _TRANSACTION_ID, "change": _change(DirectoryChange)}),
     17: (DigestAsked, {"databases": _NUMBERS}),
     18: (RestoreEnded, {**_ENDED, "database": _U32}),
     19: (BranchMerged, {"renewal": _RENEWAL, "write_sets": _WRITE_SETS}),
-    20: (PastChanged, {"transaction": _WHO, "change": _json(PastChange)}),
+    20: (PastChanged, {"transaction": _TRANSACTION_ID, "change": _json(PastChange)}),
     21: (StagedPart, {"offset": _U64, "data": _REST}),
-    24: (StandbyReported, {"transaction": _WHO, "report": _json(StandbyReport)}),
+    24: (StandbyReported, {"transaction": _TRANSACTION_ID, "report": _json(StandbyReport)}),
     30: (RestoreEnded, {**_ENDED, "database": _U32, "capture": _MODE}),
-    31: (StateCopied, {"transaction": _WHO, "copy": _change(SharedStateDelta)}),
+    31: (StateCopied, {"transaction": _TRANSACTION_ID, "copy": _change(SharedStateDelta)}),
     40: (BlocksArrived, {"records": _BYTES}),
     41: (MoveAdvanced, {"transit": _packed(Transit)}),
     42: (MoveAdvanced, {"transit": _packed(Transit), "manifest": _packed(MoveManifest)}),
-    43: (JobsChanged, {"transaction": _WHO, "change": _json(JobsChange)}),
+    43: (JobsChanged, {"transaction": _TRANSACTION_ID, "change": _json(JobsChange)}),
     44: (ZonesRestated, {"graph": _packed(int), "write_set": _BYTES}),
     45: (ZonesMigrated, _MIGRATED),
     46: (ZoneRulesFixed, {"graphs": _packed(tuple[int, ...]), "rules": _BYTES}),
@@ -458,7 +461,11 @@ _LAYOUTS: dict[int, tuple[Any, dict[str, _PayloadField]]] = {
     50: (BranchUpdated, {"renewal": _RENEWAL, "write_sets": _WRITE_SETS}),
     _KIND_KEPT_DENIALS: (
         DatabasesChanged,
-        {"transaction": _WHO, "keeps_denials": _packed(bool), "change": _change(DirectoryChange)},
+        {
+            "transaction": _TRANSACTION_ID,
+            "keeps_denials": _packed(bool),
+            "change": _change(DirectoryChange),
+        },
     ),
     _KIND_RESTORED_WITHOUT_TTL: (
         RestoreEnded,
@@ -702,7 +709,7 @@ def _decode_transactions(payload: bytes) -> Transactions:
     if version != VERSION or end > len(payload):
         raise ValueError("it has fewer items than its count declares")
     ids = tuple(starmap(TransactionId, _ID.iter_unpack(payload[offset:end])))
-    write_sets = _parts_from(payload, end)
+    write_sets = _length_prefixed_parts(payload, end)
     if numbers is not None and len(write_sets) != len(numbers):
         raise ValueError("a write set has no database")
     if is_staged and not (staged_bytes and write_sets[:1] == (b"",)):
@@ -710,7 +717,7 @@ def _decode_transactions(payload: bytes) -> Transactions:
     return Transactions(ids, write_sets, tuple(names), numbers or (), staged_bytes)
 
 
-def _parts_from(payload: bytes, end: int) -> tuple[bytes, ...]:
+def _length_prefixed_parts(payload: bytes, end: int) -> tuple[bytes, ...]:
     """Split a payload into length-prefixed parts, starting at the offset ``end``."""
     write_sets: list[bytes] = []
     while end < len(payload):

@@ -166,34 +166,34 @@ class OutcomeTable:
 
     def record(self, transactions: Iterable[TransactionId], index: int) -> None:
         """Record the transactions that the log entry at ``index`` has committed."""
-        heard: dict[int, _GatewayOutcomes] = {}
-        for key, identity, acknowledged in transactions:
-            gateway = heard.get(key)
+        active: dict[int, _GatewayOutcomes] = {}
+        for gateway_id, request_id, acknowledged in transactions:
+            gateway = active.get(gateway_id)
             if gateway is None:
-                gateway = heard[key] = self._hear(key, identity, index)
-            if identity in gateway.committed:
-                again = (gateway.committed.pop(identity) >> _INDEX_BITS) + 1
-                gateway.committed[identity] = index | again << _INDEX_BITS
-            elif identity >= gateway.floor:  # otherwise its earlier batches may be forgotten
-                gateway.committed[identity] = index
+                gateway = active[gateway_id] = self._active_gateway(gateway_id, request_id, index)
+            if request_id in gateway.committed:
+                repetitions = (gateway.committed.pop(request_id) >> _INDEX_BITS) + 1
+                gateway.committed[request_id] = index | repetitions << _INDEX_BITS
+            elif request_id >= gateway.floor:  # otherwise its earlier batches may be forgotten
+                gateway.committed[request_id] = index
                 self._ids += 1
             if acknowledged > gateway.floor:
                 gateway.floor = acknowledged
-        for gateway in heard.values():
+        for gateway in active.values():
             self._forget_answered(gateway)
         while len(self._gateways) > GATEWAYS_MAX:
             self._forget_gateway()
         while self._ids > IDS_MAX:
             self._forget_ids()
 
-    def _hear(self, key: int, identity: int, index: int) -> _GatewayOutcomes:
-        """Get or create the record of the gateway ``key``, and note that it is active."""
-        gateway = self._gateways.get(key)
+    def _active_gateway(self, gateway_id: int, request_id: int, index: int) -> _GatewayOutcomes:
+        """Get or create the record of the gateway ``gateway_id``, and note that it is active."""
+        gateway = self._gateways.get(gateway_id)
         if gateway is None:
             # This gateway's earlier outcomes may have been evicted. Its request ids only increase,
             # so only the ids below the current one must count as forgotten.
-            gateway = self._gateways[key] = _GatewayOutcomes(
-                identity if self._forgot_gateways else 0
+            gateway = self._gateways[gateway_id] = _GatewayOutcomes(
+                request_id if self._forgot_gateways else 0
             )
         gateway.heard_at = index
         return gateway
@@ -203,8 +203,8 @@ class OutcomeTable:
         committed = gateway.committed
         while True:
             answered = list(takewhile(gateway.floor.__gt__, committed))
-            for identity in answered:
-                del committed[identity]
+            for request_id in answered:
+                del committed[request_id]
             self._ids -= len(answered)
             if len(committed) <= IDS_PER_GATEWAY_MAX:
                 return
@@ -228,14 +228,17 @@ class OutcomeTable:
     def encode(self) -> bytes:
         parts = [_HEAD.pack(self._forgot_gateways, len(self._gateways))]
         carries = []
-        for identity, gateway in self._gateways.items():
+        for gateway_id, gateway in self._gateways.items():
             committed = gateway.committed
-            parts.append(_GATEWAY.pack(identity, gateway.floor, gateway.heard_at, len(committed)))
+            parts.append(_GATEWAY.pack(gateway_id, gateway.floor, gateway.heard_at, len(committed)))
             # A value that exceeds 64 bits is stored in two parts. Its high bits go to ``carries``.
             if max(committed.values(), default=0) > _WORD_MASK:
                 wide = [pair for pair in committed.items() if pair[1] > _WORD_MASK]
-                carries += [_CARRY.pack(identity, one, word >> _WORD_BITS) for one, word in wide]
-                committed = committed | {one: word & _WORD_MASK for one, word in wide}
+                carries += [
+                    _CARRY.pack(gateway_id, request_id, word >> _WORD_BITS)
+                    for request_id, word in wide
+                ]
+                committed = committed | {request_id: word & _WORD_MASK for request_id, word in wide}
             numbers = chain.from_iterable(committed.items())
             parts.append(struct.pack(f"<{2 * len(committed)}Q", *numbers))
         return b"".join([*parts, self.names.encode(), *carries])
@@ -246,18 +249,18 @@ class OutcomeTable:
         table._forgot_gateways, count = _HEAD.unpack_from(data)
         offset = _HEAD.size
         for _ in range(count):
-            identity, floor, heard_at, ids = _GATEWAY.unpack_from(data, offset)
+            gateway_id, floor, heard_at, id_count = _GATEWAY.unpack_from(data, offset)
             offset += _GATEWAY.size
-            end = offset + ids * _ID.size
+            end = offset + id_count * _ID.size
             pairs = _ID.iter_unpack(data[offset:end])
-            table._gateways[identity] = _GatewayOutcomes(floor, heard_at, dict(pairs))
-            table._ids += ids
+            table._gateways[gateway_id] = _GatewayOutcomes(floor, heard_at, dict(pairs))
+            table._ids += id_count
             offset = end
         if offset < len(data):  # snapshots of the first version end here
             table.names = NameTable.decode(data[offset:])
             offset += table.names.encoded_bytes
-        for identity, one, carry in _CARRY.iter_unpack(data[offset:]):
-            table._gateways[identity].committed[one] |= carry << _WORD_BITS
+        for gateway_id, request_id, carry in _CARRY.iter_unpack(data[offset:]):
+            table._gateways[gateway_id].committed[request_id] |= carry << _WORD_BITS
         return table
 
     def to_text(self) -> str:
@@ -272,18 +275,18 @@ class OutcomeTable:
         return OutcomeTable.decode(bytes.fromhex(text))
 
     def _forget_gateway(self) -> None:
-        gone = self._gateways.pop(min(self._gateways, key=self._age))
+        gone = self._gateways.pop(min(self._gateways, key=self._last_activity))
         self._ids -= len(gone.committed)
         self._forgot_gateways = True
 
     def _forget_ids(self) -> None:
         """Forget all ids of the least recently active gateway that has any."""
-        oldest = min((i for i, g in self._gateways.items() if g.committed), key=self._age)
+        oldest = min((i for i, g in self._gateways.items() if g.committed), key=self._last_activity)
         gateway = self._gateways[oldest]
         gateway.floor = max(gateway.floor, max(gateway.committed) + 1)
         self._ids -= len(gateway.committed)
         gateway.committed.clear()
 
-    def _age(self, identity: int) -> tuple[int, int]:
+    def _last_activity(self, gateway_id: int) -> tuple[int, int]:
         """The sort key by which the least recently active gateway comes first."""
-        return self._gateways[identity].heard_at, identity
+        return self._gateways[gateway_id].heard_at, gateway_id

@@ -48,10 +48,10 @@ def apply_logged(root: Root, write_sets: Sequence[bytes]) -> None:
     """Apply write sets of the log to a root and its change log. Raises what ``Root.apply`` does."""
     changes = (one for one in write_sets if not one.startswith(CONFIRMED_PREFIX))
     for are_packed, group in groupby(changes, is_packed):
-        some = list(group)
+        encoded_group = list(group)
         # Packed write sets never carry data for the change log.
-        if not (are_packed and _apply_as_one(root, map(unpack, some))):
-            _apply_decoded(root, ((decode_logged(encoded), encoded) for encoded in some))
+        if not (are_packed and _apply_as_one(root, map(unpack, encoded_group))):
+            _apply_decoded(root, ((decode_logged(encoded), encoded) for encoded in encoded_group))
 
 
 def _apply_decoded(root: Root, logged: Iterable[tuple[WriteSet, bytes]]) -> None:

@@ -62,7 +62,7 @@ class PendingReads:
         self._started = self._clock()
         self.found_in_log = (0, 0)  # the index and term of the log's last entry at start-up
         self.found_committed = 0  # the commit index known at start-up
-        self.freshness = Freshness(self._ask, self._clock)
+        self.freshness = Freshness(self._send_question, self._clock)
         self._tokens = count(1)
         # Reads that wait for a majority to confirm the leadership, keyed by their request's token.
         self._unconfirmed: dict[int, Sequence[RequestContext]] = {}
@@ -91,7 +91,7 @@ class PendingReads:
             self._host.submit(self._submit_local)
             self.shed()
         if on_leader:
-            self._confirm(on_leader)
+            self._request_read_index(on_leader)
 
     def _is_local(self, context: RequestContext) -> bool:
         """Whether a request can be served from this server's graph without asking a majority."""
@@ -103,7 +103,7 @@ class PendingReads:
 
     # ----------------------------------------------------------------- on the leader
 
-    def _confirm(self, contexts: Sequence[RequestContext]) -> None:
+    def _request_read_index(self, contexts: Sequence[RequestContext]) -> None:
         """Get a read index for these requests: at once under a lease, and else from Raft."""
         index = self._host.leased_index()
         if index >= 0:
@@ -240,14 +240,14 @@ class PendingReads:
         with self._mutex:
             self._unapplied += [(_bookmark(context), context) for context in fresh]
         if to_confirm:
-            self._confirm(to_confirm)
+            self._request_read_index(to_confirm)
         if self._too_old and not freshness.ask(needed_since, needed_question):
             self._refuse_stale(self._too_old)
 
-    def _seconds_max(self) -> float:
+    def _staleness_seconds_max(self) -> float:
         return self._executor.settings.staleness_seconds_max or inf
 
-    def _ask(self, question: FreshnessAsked) -> bool:
+    def _send_question(self, question: FreshnessAsked) -> bool:
         leader = self._replica.soft_state.leader
         if leader:
             self._host.post(SendAuxiliary(leader, question))
@@ -309,7 +309,10 @@ class PendingReads:
 
     def sweep(self, now: float) -> None:
         """Refuse the requests that have waited for too long."""
-        if not self._replica.leading_term and now - self.freshness.since > self._seconds_max() / 3:
+        if (
+            not self._replica.leading_term
+            and now - self.freshness.since > self._staleness_seconds_max() / 3
+        ):
             self.freshness.ask(now)  # so that reads seldom have to wait
         since = now - limits.FRESHNESS_SECONDS_MAX
         self._refuse_stale([pair for pair in self._too_old if pair[1].received < since])

@@ -16,6 +16,9 @@ So a person decides, on one surviving directory, with the server stopped, and th
 The new cluster id is what keeps the old members out, should they ever come back: they belong to
 another cluster, which the identity lists under ``recovered_from``. Ids that were used stay used;
 servers that are added get new ones.
+
+``rayft recover`` uses the class ``Recovery``: ``look`` inspects the directory, and ``run`` performs
+steps 1 to 3.
 """
 
 import json
@@ -144,9 +147,9 @@ class Recovery:
     def look(self) -> Findings:
         """Inspect the data directory without changing it."""
         identity = self._identity
-        if self._plan() is not None:
+        if self._stored_plan() is not None:
             return Findings(identity.server_id, identity.cluster_id, interrupted=True)
-        recovered, restored = self._read()
+        recovered, restored = self._read_log()
         entries = restored.entries
         mark = restored.snapshot
         return Findings(
@@ -165,15 +168,15 @@ class Recovery:
 
     def discarded(self) -> Counter[str]:
         """How many changes of each database ``before_entry`` discards. This replays the log."""
-        _, restored = self._read()
-        replica = self._state(restored)
+        _, restored = self._read_log()
+        replica = self._rebuild_replica(restored)
         counts: Counter[str] = Counter()
         for committed in CommandAssembler().of(restored.entries):
             if committed.index > replica.applied_index:
                 counts.update(_changed_by(committed.payload, replica))
         return counts
 
-    def _kept(self, restored: Restored) -> Sequence[Entry]:
+    def _entries_to_apply(self, restored: Restored) -> Sequence[Entry]:
         """The log entries that the recovery applies: all, or those before ``before_entry``."""
         if self._before_entry is None:
             return restored.entries
@@ -185,7 +188,7 @@ class Recovery:
             )
         return restored.entries[: self._before_entry - first]
 
-    def _read(self) -> tuple[Recovered, Restored]:
+    def _read_log(self) -> tuple[Recovered, Restored]:
         """Read the log and the snapshot's position, without changing any file."""
         missing = [part for part in _PARTS if not self._disk.root.is_folder(part)]
         if missing:
@@ -215,7 +218,7 @@ class Recovery:
         ``time`` is the time of day, as it appears in the name of the folder for the old files.
         A copy becomes a separate cluster, which does not count as the old one's successor.
         """
-        plan = self._plan()
+        plan = self._stored_plan()
         if plan is None:
             ids = *self._identity.recovered_from, self._identity.cluster_id
             earlier = [] if is_copy else list(filter(None, ids))
@@ -229,7 +232,7 @@ class Recovery:
                 self._discard_build()
                 raise
         try:
-            self._swap(plan)
+            self._swap_in_new_files(plan)
         except (DiskFailure, OSError) as error:
             raise DiskFailure(
                 f"The recovery has begun, and is not finished: {error}. No data is lost. Remove "
@@ -248,11 +251,11 @@ class Recovery:
         """Write the recovered snapshot and log to a new folder, and the plan file last of all."""
         disk = self._disk
         me = self._identity.server_id
-        recovered, restored = self._read()
-        replica = self._state(restored)
+        recovered, restored = self._read_log()
+        replica = self._rebuild_replica(restored)
         index = replica.applied_index
         term = max(recovered.hard_state.term, replica.applied_term) + 1
-        membership = _alone(me, _newest_membership(restored))
+        membership = _single_voter_membership(me, _newest_membership(restored))
         # Like a new leader's first entry, this discards an incomplete large transaction.
         replica.apply(Entry(index + 1, term, EntryKind.NOOP, b""))
         replica.apply(Entry(index + 2, term, EntryKind.CONFIG, membership.encode()))
@@ -269,8 +272,8 @@ class Recovery:
                     database.set_view_to_head()
                     database.set_changed()
         for part in ("", *_PARTS):
-            _empty(disk, f"{RECOVERING}/{part}".rstrip("/"))
-        meta = self._save(replica, SnapshotStore(disk, f"{RECOVERING}/snapshots"))
+            _make_empty_directory(disk, f"{RECOVERING}/{part}".rstrip("/"))
+        meta = self._write_snapshot(replica, SnapshotStore(disk, f"{RECOVERING}/snapshots"))
         wal = WriteAheadLog(disk, f"{RECOVERING}/raft")
         wal.open()
         wal.append(HardState(term, me), (), SnapshotMark(meta.index, meta.term))
@@ -278,7 +281,7 @@ class Recovery:
         wal.close()
         disk.replace(_PLAN, json.dumps(asdict(plan)).encode())
 
-    def _save(self, replica: Replica, snapshots: SnapshotStore) -> SnapshotMeta:
+    def _write_snapshot(self, replica: Replica, snapshots: SnapshotStore) -> SnapshotMeta:
         """Write a snapshot, in which damaged databases are suspended and have no graphs."""
         databases = replica.databases
         while True:
@@ -296,7 +299,7 @@ class Recovery:
                 self.damaged = [database.name for database in databases if database.is_suspended]
                 return meta
 
-    def _state(self, restored: Restored) -> Replica:
+    def _rebuild_replica(self, restored: Restored) -> Replica:
         """Build the replicated state from the newest snapshot and the entries that are kept."""
         replica = Replica()
         snapshots = SnapshotStore(OverlayDisk(self._disk.root))
@@ -306,7 +309,7 @@ class Recovery:
             snapshots.blocks.damage.keeper.may_lack_blocks = True
             snapshots.blocks.correct_all()
             replica.restore(meta, roots)
-        for entry in self._kept(restored):
+        for entry in self._entries_to_apply(restored):
             try:
                 replica.apply(entry)
             except OTHER_CAUSES:
@@ -319,7 +322,7 @@ class Recovery:
                 ) from error
         return replica
 
-    def _swap(self, plan: _RecoveryPlan) -> None:
+    def _swap_in_new_files(self, plan: _RecoveryPlan) -> None:
         """Replace the old files with the new ones. Safe to run again after an interruption."""
         disk = self._disk
         root = self._disk.root
@@ -352,7 +355,7 @@ class Recovery:
         disk.remove(_PLAN)
         root.remove_folder(RECOVERING)
 
-    def _plan(self) -> _RecoveryPlan | None:
+    def _stored_plan(self) -> _RecoveryPlan | None:
         try:
             return _RecoveryPlan(**json.loads(self._disk.read(_PLAN)))
         except FileNotFoundError:
@@ -381,14 +384,14 @@ def _newest_membership(restored: Restored) -> Membership | None:
     return restored.membership
 
 
-def _alone(server_id: int, before: Membership | None) -> Membership:
+def _single_voter_membership(server_id: int, before: Membership | None) -> Membership:
     """A membership with this server as its only voter. Its address is recorded when it leads."""
     me = MemberEntry(server_id, MemberRole.VOTER)
     last_used_id = max(server_id, before.last_used_id if before else 0)
     return Membership((me,), last_used_id)
 
 
-def _empty(disk: FileDisk, directory: str) -> None:
+def _make_empty_directory(disk: FileDisk, directory: str) -> None:
     """Make a directory, or empty it of what an interrupted attempt left there."""
     disk.make_directory(directory)
     for name in disk.names(directory):

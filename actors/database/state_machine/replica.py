@@ -243,7 +243,7 @@ class Replica:
         self.digest_command = None
         self._applying = ()
         self._first_entry = self._fragments[0] if self._fragments else entry.data
-        speculation = self._take(entry)
+        speculation = self._apply_by_kind(entry)
         self._first_entry = b""
         if entry.index >= self.gathers_until or self._gathered.is_full:
             self._apply_gathered()
@@ -255,7 +255,7 @@ class Replica:
         """After ``apply`` has raised an error, name the databases that it was changing."""
         return database_names(self._applying, self.databases.directory)
 
-    def _take(self, entry: Entry) -> Speculation | None:
+    def _apply_by_kind(self, entry: Entry) -> Speculation | None:
         """Act on one entry according to its kind. Returns the own proposal that it completes."""
         ours = bool(self.pending) and entry.term == self.leading_term
         if entry.kind is EntryKind.CONFIG:
@@ -271,7 +271,7 @@ class Replica:
             # Keep even this leader's own fragments: it may be deposed before the command ends.
             self._fragments.append(entry.data)
         elif ours:
-            return self._complete(entry)
+            return self._commit_own_proposal(entry)
         else:
             payload, self.time_ms = log_commands.join([*self._fragments, entry.data])
             self._end_fragments()
@@ -283,7 +283,7 @@ class Replica:
         self.command_after = self.command_index - 1
         self._fragments.clear()
 
-    def _complete(self, entry: Entry) -> Speculation:
+    def _commit_own_proposal(self, entry: Entry) -> Speculation:
         """Commit this leader's oldest proposal: its roots become the views."""
         self.time_ms = log_commands.time_of(self._first_entry)
         self._end_fragments()
@@ -415,9 +415,9 @@ class Replica:
         HANDLERS[type(command)](self, command, ours)
         if (who := transaction_of(command)) != NOBODY:
             self.outcomes.record([who], index)
-        self._stamp(before, index)
+        self._version_shared_state(before, index)
 
-    def _stamp(self, before: SharedState, index: int) -> None:
+    def _version_shared_state(self, before: SharedState, index: int) -> None:
         """Give the shared state a new version, if a command of the first group has changed it."""
         directory = self.databases.directory
         if directory.group != FIRST_GROUP or directory.catalog == NO_GROUPS:
@@ -750,7 +750,7 @@ class Replica:
 
 def _by_number(write_sets: Sequence[bytes], numbers: Iterable[int]) -> dict[int, list[bytes]]:
     """Group a log entry's write sets by database number, keeping their order."""
-    found: dict[int, list[bytes]] = {}
+    by_number: dict[int, list[bytes]] = {}
     for encoded, number in zip(write_sets, numbers, strict=False):
-        found.setdefault(number, []).append(encoded)
-    return found
+        by_number.setdefault(number, []).append(encoded)
+    return by_number

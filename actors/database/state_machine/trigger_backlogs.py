@@ -41,7 +41,7 @@ class TriggerBacklogs:
         self._own_writes = own_writes
         self._running: set[tuple[ServerDatabase, str]] = set()
         # The time of the next retry for each trigger that has failed.
-        self._resting: dict[tuple[ServerDatabase, str], float] = {}
+        self._retry_at: dict[tuple[ServerDatabase, str], float] = {}
 
     def run_pending(self) -> None:
         """Start a write for each trigger with committed, queued runs and no write in progress."""
@@ -49,12 +49,12 @@ class TriggerBacklogs:
         if not (backlogged and self._progress.leading_term):
             return
         now = self._clock()
-        self._resting = {key: until for key, until in self._resting.items() if until > now}
+        self._retry_at = {key: until for key, until in self._retry_at.items() if until > now}
         for database in list(backlogged):
             if database.takes_writes and not database.is_suspended:
-                self._start(database)
+                self._start_writes(database)
 
-    def _start(self, database: ServerDatabase) -> None:
+    def _start_writes(self, database: ServerDatabase) -> None:
         try:
             root = database.view()
         except CorruptionError:  # another component repairs or suspends the database
@@ -63,19 +63,23 @@ class TriggerBacklogs:
         if not root.changes.following:
             for name, trigger in root.triggers.by_name.items():
                 key = database, name
-                if not trigger.backlog or key in self._running or key in self._resting:
+                if not trigger.backlog or key in self._running or key in self._retry_at:
                     continue
                 has_waited = database.stalls.mark(Cause.NO_USER, name) == trigger.dequeued
                 # The user is still missing, so a retry would only add a useless log entry.
                 if has_waited and self._users.obstacle(database, trigger):
-                    self._resting[key] = self._clock() + limits.TRIGGER_RETRY_SECONDS
+                    self._retry_at[key] = self._clock() + limits.TRIGGER_RETRY_SECONDS
                 else:
                     self._running.add(key)
                     # The text is for SHOW TRANSACTIONS. The pipeline runs the trigger in its place.
                     request = Begin(statement=Statement(f"RETURN {literal(name)} AS trigger"))
-                    self._own_writes.start(database, request, {}, partial(self._ended, key), name)
+                    self._own_writes.start(
+                        database, request, {}, partial(self._on_write_ended, key), name
+                    )
 
-    def _ended(self, key: tuple[ServerDatabase, str], outcome: Result | GraphError | None) -> None:
+    def _on_write_ended(
+        self, key: tuple[ServerDatabase, str], outcome: Result | GraphError | None
+    ) -> None:
         self._running.remove(key)
         if not isinstance(outcome, Result):
-            self._resting[key] = self._clock() + limits.TRIGGER_RETRY_SECONDS
+            self._retry_at[key] = self._clock() + limits.TRIGGER_RETRY_SECONDS

@@ -66,7 +66,9 @@ def users_change(
     decided = decide(change, users, replica.databases.directory, asker, unique)
     if decided is None:
         return None
-    if (source := source_of_users(replica.standby)) and not _lets_in(change, users, asker):
+    if (source := source_of_users(replica.standby)) and not _sets_administrator_password(
+        change, users, asker
+    ):
         raise GraphError(
             f"This cluster is a standby, and gets its users, roles and privileges from {source}. "
             "Change them there, or run 'rayft follow' with --no_users or --take-over. Nothing was "
@@ -78,7 +80,7 @@ def users_change(
     return log_commands.encode(UsersChanged(decided, transaction_id(context)))
 
 
-def _lets_in(change: Change, users: Users, asker: User | None) -> bool:
+def _sets_administrator_password(change: Change, users: Users, asker: User | None) -> bool:
     """Whether a change gives an administrator a password, which ``rayft follow`` may need."""
     if isinstance(change, AlterUser) and change.password:
         user = users.named(change.name)
@@ -135,22 +137,24 @@ def shown_users(
         myself = guard.user(request)
         chosen_users = [] if myself is None else [myself]
         if request.with_privileges:
-            return _privileges(users, directory, chosen_users, _roles_of(chosen_users))
+            return _privileges_reply(users, directory, chosen_users, _roles_of(chosen_users))
         administers = {"administers": guard.administers(request)}
-        return [_record(users, user) | administers | {"id": user.identity} for user in chosen_users]
+        return [
+            _user_record(users, user) | administers | {"id": user.identity} for user in chosen_users
+        ]
     if request.wanted == "names":
         return _named_data(guard, directory, request)
     if request.wanted == "users":
-        return [_record(users, user, with_hash=request.with_hashes) for user in users.all()]
+        return [_user_record(users, user, with_hash=request.with_hashes) for user in users.all()]
     if request.wanted != "privileges":
         members = users.all() if request.wanted == "members" else ()
-        records = [_record(users, user) for user in members]
+        records = [_user_record(users, user) for user in members]
         return {"users": records, "roles": dict.fromkeys(users.roles, "[]"), "databases": {}}
     if request.users:
         chosen_users = [user for name in sorted(set(request.users)) if (user := users.named(name))]
-        return _privileges(users, directory, chosen_users, _roles_of(chosen_users))
+        return _privileges_reply(users, directory, chosen_users, _roles_of(chosen_users))
     with_own = [] if request.roles else [user for user in users.all() if user.privileges]
-    return _privileges(users, directory, with_own, request.roles or users.roles)
+    return _privileges_reply(users, directory, with_own, request.roles or users.roles)
 
 
 def _named_data(
@@ -171,7 +175,7 @@ def _roles_of(found: Iterable[User]) -> set[str]:
     return {role for user in found for role in (PUBLIC, *user.roles)}
 
 
-def _record(users: Users, user: User, *, with_hash: bool = False) -> dict[str, Any]:
+def _user_record(users: Users, user: User, *, with_hash: bool = False) -> dict[str, Any]:
     return {
         "name": user.name,
         "roles": [role for role in user.roles if role in users.roles],  # a token may name others
@@ -182,7 +186,7 @@ def _record(users: Users, user: User, *, with_hash: bool = False) -> dict[str, A
     }
 
 
-def _privileges(
+def _privileges_reply(
     users: Users, directory: DatabaseDirectory, found: Iterable[User], names: Iterable[str]
 ) -> dict[str, Any]:
     roles = {name: users.roles[name] for name in sorted(names) if name in users.roles}
@@ -190,7 +194,9 @@ def _privileges(
     records = []
     for user in found:
         numbers.update(privilege.database for privilege in user.privileges)
-        records.append(_record(users, user) | {"privileges": encode_privileges(user.privileges)})
+        records.append(
+            _user_record(users, user) | {"privileges": encode_privileges(user.privileges)}
+        )
     databases = filter(None, map(directory.numbered, sorted(numbers)))
     return {
         "users": records,

@@ -150,7 +150,7 @@ def _without_majority(server):
 
     posting = SharedLog.posting
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(PendingReads, "_confirm", refuse)
+        patch.setattr(PendingReads, "_request_read_index", refuse)
         patch.setattr(
             SharedLog, "posting", lambda b: (p := posting(b)) and p._replace(lease_until=0)
         )

@@ -283,7 +283,7 @@ def test_what_earlier_releases_need(site, monkeypatch, tmp_path, capsys) -> None
     def refuse(*_):
         formats.require(formats.NEWEST, formats.OLDEST_PEER, "A change of jobs")
 
-    monkeypatch.setattr(JobBoard, "_report", refuse)  # as 0.9.0 does during its upgrade
+    monkeypatch.setattr(JobBoard, "_change_for_report", refuse)  # as 0.9.0 does mid-upgrade
     assert backup([f"{tmp_path}/", "--expect_every=1d", site.flag]) == 0
     assert "job" not in capsys.readouterr().err
     assert site.states() == [("backup", "done")]

@@ -100,7 +100,7 @@ def write_sets_of(context: RequestContext, root: Root) -> WriteSets:
     database = context.database
     if "records" in arguments:
         database.check_writable()
-        return _follow(root, str(arguments["from"]), list(arguments["records"]))
+        return _decode_followed(root, str(arguments["from"]), list(arguments["records"]))
     if database.record is SYSTEM or arguments.get("source"):
         database.check_writable()
     log = root.changes
@@ -127,7 +127,7 @@ def _check_empty(root: Root, replace: bool) -> None:
         )
 
 
-def _follow(head: Root, since: str, records: list[Any]) -> WriteSets:
+def _decode_followed(head: Root, since: str, records: list[Any]) -> WriteSets:
     """Decode transactions from a standby's source. ``since`` must be the last change applied."""
     write_sets = []
     if (

@@ -9,6 +9,10 @@ The *head* is the leader's newest graph, including uncommitted writes. A write r
 state machine's thread, until it exceeds a short time limit (``InlineTimeout``). It then becomes a
 *long write*, which runs in a query thread and returns here as ``finished``. A *guard* is a lock on
 what a retried transaction reads (``execution/isolation/locks.py``).
+
+The entry point is ``Intake.take``. A *fork* is a cheap copy-on-write copy of a graph. ``entry`` is
+the log entry that the batch is building (``entry.py``): every request ends as a success or a
+failure in it, unless it is put aside to wait.
 """
 
 from collections.abc import Callable
@@ -105,7 +109,7 @@ class Intake:
         for context in contexts:
             own_result = finished if finished and finished.context is context else None
             try:
-                self._add(context, own_result)
+                self._execute_or_queue(context, own_result)
             except GraphError as error:
                 self.entry.at_once.append((context, context.error_reply(error)))
         if self._statements:
@@ -117,9 +121,11 @@ class Intake:
             transaction = context.transaction
             is_statement = transaction is not None and transaction.autocommit
             if transaction and is_statement and (transaction in locks or context in self._locked):
-                self.entry.afterwards.append(partial(self._change_locks, context, transaction))
+                self.entry.afterwards.append(
+                    partial(self._wait_for_or_release_locks, context, transaction)
+                )
 
-    def _add(self, context: RequestContext, finished: LongWrite | None) -> None:
+    def _execute_or_queue(self, context: RequestContext, finished: LongWrite | None) -> None:
         """Execute or queue one request. Raises ``GraphError`` if it is refused without running."""
         request = context.request
         transaction = context.transaction
@@ -139,7 +145,7 @@ class Intake:
             settle(context, self.replica, self.pipeline)
             return
         if type(request) is ChangeLog:
-            self._change_log(context)
+            self._execute_change_log(context)
             return
         assert transaction is not None, "all other writes belong to one"
         transaction.check_not_aborted()
@@ -161,7 +167,7 @@ class Intake:
         elif not transaction.autocommit:
             recording = transaction.recording
             if recording is not None and recording.is_deferred:
-                self._refresh(context)
+                self._move_to_newer_snapshot(context)
             elif finished is None and long_writes.is_long_commit(transaction):
                 long_writes.add(context)
             else:
@@ -180,7 +186,7 @@ class Intake:
         contexts = self._statements
         self._statements = []
         while candidates := contexts[:CHAINED_MAX]:
-            done_count = self._chain(candidates) if len(candidates) > 1 else 0
+            done_count = self._run_as_chain(candidates) if len(candidates) > 1 else 0
             # No chain has formed. ``done_count`` statements (0 or 1) are done, and the rest run
             # singly.
             if done_count < 2:
@@ -189,7 +195,7 @@ class Intake:
                 done_count = len(candidates)
             contexts = contexts[done_count:]
 
-    def _chain(self, contexts: list[RequestContext]) -> int:
+    def _run_as_chain(self, contexts: list[RequestContext]) -> int:
         """Run a prefix of the statements as one write, and return the length of that prefix."""
         base = self.pipeline.base
         clock = self.executor.runtime.clock
@@ -289,7 +295,9 @@ class Intake:
             split,
         )
 
-    def _change_locks(self, context: RequestContext, transaction: OpenTransaction) -> None:
+    def _wait_for_or_release_locks(
+        self, context: RequestContext, transaction: OpenTransaction
+    ) -> None:
         """Make a blocked statement wait for its locks, or else release the locks that it holds."""
         locks = context.database.locks
         locked = self._locked.get(context)
@@ -439,7 +447,7 @@ class Intake:
             write.applied = fork
         return write
 
-    def _refresh(self, context: RequestContext) -> None:
+    def _move_to_newer_snapshot(self, context: RequestContext) -> None:
         """Have the executor move a COMMIT's transaction to a newer snapshot, and resubmit it."""
         self.entry.afterwards.append(partial(self.executor.refresh, context, self.resubmit))
 
@@ -454,7 +462,7 @@ class Intake:
         may_move = recording is not None and not (recording.serializable or recording.obstacle)
         if may_move and transaction.commit_refreshes < COMMIT_REFRESHES_MAX:
             transaction.commit_refreshes += 1
-            self._refresh(context)
+            self._move_to_newer_snapshot(context)
             return
         self.executor.refresher.retries.note_failure(transaction)
         if isinstance(error, ConstraintError):
@@ -538,7 +546,7 @@ class Intake:
 
     # ----------------------------------------------------------------- the change log
 
-    def _change_log(self, context: RequestContext) -> None:
+    def _execute_change_log(self, context: RequestContext) -> None:
         """Execute a ``ChangeLog`` request: new capture settings, or transactions for a standby."""
         ids = context.database.ids
         try:

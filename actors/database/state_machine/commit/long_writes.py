@@ -26,6 +26,10 @@ A write *disturbs* a long write if it changes something in that one's read set. 
 *resemble* each other if their patterns suggest that one will disturb the other
 (``ReadSet.resembles``). *Before-images* are the old values that change data capture records. A
 *tenant* is a user of a database.
+
+``intake.py`` calls ``LongWrites.add``, and the writer's loop (``writer.py``) calls ``start_queued``
+and ``ready``. For example, ``MATCH (p:Person) SET p.score = 0`` on millions of nodes becomes a long
+write. ``CREATE (:Order)`` commits meanwhile, but ``CREATE (:Person)`` is held until it ends.
 """
 
 from __future__ import annotations
@@ -292,7 +296,7 @@ class LongWrites:
             self._backlogs[write.backlog] = AdaptiveLifoQueue()
         self.writes.append(write)
 
-    def _call_next(self, write: LongWrite) -> None:
+    def _queue_next_from_backlog(self, write: LongWrite) -> None:
         """Queue the next write from the backlog behind one that has started, or is dropped."""
         key = write.backlog
         write.backlog = None
@@ -324,7 +328,7 @@ class LongWrites:
         keys: set[str | None] = {each.key for _, each in restrictions.conditional}
         return own_reads.joined(ReadSet(keys=keys, given=own_reads.links_any))
 
-    def _remember(self, context: RequestContext, seconds: float) -> None:
+    def _record_duration(self, context: RequestContext, seconds: float) -> None:
         """Record whether a plan was slow, so that its next run starts as a long write."""
         if context.prepared is not None and not context.trigger:
             self._was_long.pop(_plan_key(context), None)
@@ -358,7 +362,7 @@ class LongWrites:
             if attempt.are_nodes_checked and deletes_nodes(write_set):
                 attempt.are_nodes_checked = False
             attempt.missed_bytes += size
-            attempt.missed_work += _work(write_set)
+            attempt.missed_work += _apply_cost(write_set)
             if attempt.missed_bytes > limits.MISSED_BYTES_MAX:
                 attempt.missed = None
             elif attempt.missed is not None:
@@ -400,13 +404,15 @@ class LongWrites:
                     )
                 write.transaction.on(Event.RUN)
                 write.context.has_started = True  # other writes may be held for it from now on
-                run = partial(self._run, write, attempt)
+                run = partial(self._run_attempt, write, attempt)
                 self._scheduler.long(run, write.context, is_urgent=True)
-                self._call_next(write)
+                self._queue_next_from_backlog(write)
             older.append(write)
             free_slots -= 1
 
-    def _run(self, write: LongWrite, attempt: WriteAttempt, context: RequestContext) -> None:
+    def _run_attempt(
+        self, write: LongWrite, attempt: WriteAttempt, context: RequestContext
+    ) -> None:
         """Run one attempt of a long write on its fork, in a query thread."""
         runtime = self._runtime
         started = runtime.clock()
@@ -422,10 +428,10 @@ class LongWrites:
                 else:
                     attempt.extent = Extent.of(attempt.start, part.write_set)
                 # ``inf`` keeps the fork in use: applying a schema change again is the slow part.
-                attempt.work = inf if part.write_set.has_schema else _work(part.write_set)
+                attempt.work = inf if part.write_set.has_schema else _apply_cost(part.write_set)
                 # Compact the fork here: the head is not compacted while a long write runs, and the
                 # next long write may begin right after this one.
-                self._pack(write, attempt, root, runtime.clock() - started)
+                self._merge_sparse_chunks(write, attempt, root, runtime.clock() - started)
                 if write.context.database.gains_by_compacting(root):
                     compact(root, pause=give_way)
                 attempt.fork = WriteFork(root, part.write_set)
@@ -437,9 +443,15 @@ class LongWrites:
         except Exception as error:
             attempt.error = error
         context.run_seconds += runtime.clock() - started
-        self._submit(partial(self._finished, context, attempt, runtime.thread_time() - cpu_started))
+        self._submit(
+            partial(
+                self._on_attempt_finished, context, attempt, runtime.thread_time() - cpu_started
+            )
+        )
 
-    def _pack(self, write: LongWrite, attempt: WriteAttempt, root: Root, seconds: float) -> None:
+    def _merge_sparse_chunks(
+        self, write: LongWrite, attempt: WriteAttempt, root: Root, seconds: float
+    ) -> None:
         """Merge the sparse chunks of a write's fork, for about as long as the write has run.
 
         Later writes and the server's sweeps continue the work.
@@ -449,7 +461,7 @@ class LongWrites:
         deadline = clock() + seconds
 
         def goes_on() -> bool:
-            return clock() < deadline and not _is_to_stop(write, attempt)
+            return clock() < deadline and not _should_stop(write, attempt)
 
         if packer is not None:
             with suppress(CorruptionError):  # the block store has already reported the damage
@@ -463,7 +475,7 @@ class LongWrites:
         # The database was dropped or stopped while the write was queued.
         if not context.database.is_available:
             raise context.database.unavailable()
-        supervision = Supervision(partial(_is_to_stop, write, attempt))
+        supervision = Supervision(partial(_should_stop, write, attempt))
         if context.prepared is not None:
             attempt.write = self.runner.run(context, start, supervision)
             return
@@ -489,12 +501,14 @@ class LongWrites:
             self.runner.fire(attempt.write, start, supervision)
 
     @confined_to(MACHINE)
-    def _finished(self, context: RequestContext, attempt: WriteAttempt, seconds: float) -> None:
+    def _on_attempt_finished(
+        self, context: RequestContext, attempt: WriteAttempt, seconds: float
+    ) -> None:
         """Mark an attempt as finished, after ``seconds`` of processor time in its query thread."""
         attempt.finished = True
         if attempt.error is None:
             attempt.seconds = seconds
-            self._remember(context, seconds)
+            self._record_duration(context, seconds)
             # A quick batch respects locks, as a short write does. If it meets one, it waits, and
             # then runs again as a short write.
             if seconds <= limits.TRIAL_SECONDS and _is_large_batch(context):
@@ -527,9 +541,11 @@ class LongWrites:
             attempt.error = error.with_traceback(None)
         except Exception as error:
             attempt.error = error
-        self._submit(partial(self._captured, attempt, write_set, encoded))
+        self._submit(partial(self._on_capture_finished, attempt, write_set, encoded))
 
-    def _captured(self, attempt: WriteAttempt, write_set: WriteSet, encoded: bytes) -> None:
+    def _on_capture_finished(
+        self, attempt: WriteAttempt, write_set: WriteSet, encoded: bytes
+    ) -> None:
         """Store the result of ``_run_capture``, unless the capture was dropped meanwhile."""
         attempt.finished = True
         if attempt.is_guarded and attempt.error is None:
@@ -551,7 +567,7 @@ class LongWrites:
                 continue
             others = self.of(write.context.database)
             older = others[: others.index(write)]
-            if attempt.error is not None or not any(self._waits(attempt, older)):
+            if attempt.error is not None or not any(self._disturbs_older(attempt, older)):
                 if is_blind(attempt.part.write_set) and write.context.database.is_available:
                     attempt.leave_out_deleted(write.context.database.head)
                 lacks_capture = attempt.extent is not None and not attempt.is_guarded
@@ -563,7 +579,7 @@ class LongWrites:
         return None
 
     @staticmethod
-    def _waits(attempt: WriteAttempt, older: list[LongWrite]) -> Iterator[bool]:
+    def _disturbs_older(attempt: WriteAttempt, older: list[LongWrite]) -> Iterator[bool]:
         """For each older write that has started, yield whether ``attempt`` changes its input."""
         for write in older:
             if write.attempt is not None:
@@ -579,13 +595,13 @@ class LongWrites:
             assert transaction is not None, "all writes of clients belong to one"
             return transaction.aborted is not None or transaction.deadline < now
 
-        return self._take(is_overdue)
+        return self._remove_where(is_overdue)
 
     def take_all(self) -> list[RequestContext]:
         """Remove and return all long and held writes. None of them has had an effect."""
-        return self._take(lambda _: True)
+        return self._remove_where(lambda _: True)
 
-    def _take(self, chosen: Callable[[RequestContext], bool]) -> list[RequestContext]:
+    def _remove_where(self, chosen: Callable[[RequestContext], bool]) -> list[RequestContext]:
         """Remove and return the held, queued and running writes for which ``chosen`` is true."""
         now = self._runtime.clock()
         taken = dict.fromkeys(filter(chosen, [*self.held, *(one.context for one in self.writes)]))
@@ -597,7 +613,7 @@ class LongWrites:
         self.writes = [write for write in self.writes if write.context not in taken]
         for write in dropped:
             write.attempt = None  # this makes the attempt's query thread stop
-            self._call_next(write)
+            self._queue_next_from_backlog(write)
         return list(taken)
 
 
@@ -619,7 +635,7 @@ def _own_read_set(context: RequestContext) -> ReadSet:
     return read_set_of(prepared, context.parameters)
 
 
-def _is_to_stop(write: LongWrite, attempt: WriteAttempt) -> bool:
+def _should_stop(write: LongWrite, attempt: WriteAttempt) -> bool:
     return write.transaction.should_stop() or write.attempt is not attempt
 
 
@@ -640,6 +656,6 @@ def _plan_key(context: RequestContext) -> object:
     return context.database.record.number, context.prepared.shape
 
 
-def _work(write_set: WriteSet) -> int:
+def _apply_cost(write_set: WriteSet) -> int:
     """Estimate the cost of applying a write set, in rows."""
     return write_set.rows + ROWS_PER_STEP * len(write_set.steps)

@@ -17,6 +17,10 @@ here.
 A *long write* is a slow write that runs in the background on a fork (``long_writes.py``). A *claim*
 is a value that a write takes under a uniqueness constraint. The *past* is a database's time-travel
 history. ``database.version + 1`` is the version recorded for the writes of this entry.
+
+The writer makes one ``CommitPipeline`` for each database in a batch, calls ``commit`` for each
+write, and then ``finish``. A *fork* is a copy-on-write copy of a graph (a ``Root``). A write is
+*blind* if it stores a graph algorithm's results in node properties.
 """
 
 from collections.abc import Callable, Sequence
@@ -226,8 +230,8 @@ class CommitPipeline:
             self._check_guards(write)
         # Step 2: encode and apply the write, and check constraints and the quota. ``root`` is None
         # if applying is deferred. Measuring the graph's size for the quota needs an applied root.
-        measures = database.record.memory_bytes_max > 0 and not self._surely_fits(write)
-        root = self._prepare(write, needs_root=measures)
+        measures = database.record.memory_bytes_max > 0 and not self._surely_fits_quota(write)
+        root = self._encode_and_apply(write, needs_root=measures)
         if root is None:
             claims = self._check_constraints(write)
         elif database.record.memory_bytes_max:
@@ -303,11 +307,11 @@ class CommitPipeline:
                 wanted = KeySet(keys, *[each.entities for each in write.parts])
                 raise Locked(wanted, [each.write_set for each in write.parts])
 
-    def _surely_fits(self, write: Write) -> bool:
+    def _surely_fits_quota(self, write: Write) -> bool:
         write_sets = [part.write_set for part in write.parts]
         return self.database.surely_fits(write.applied or self.base, write_sets)
 
-    def _prepare(self, write: Write, *, needs_root: bool) -> Root | None:
+    def _encode_and_apply(self, write: Write, *, needs_root: bool) -> Root | None:
         """Capture each part's changes, encode it, and reserve memory for it.
 
         Returns a fork with the parts applied, or None if applying them is deferred.

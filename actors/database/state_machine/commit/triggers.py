@@ -105,7 +105,7 @@ class Supervision(NamedTuple):
     seconds: float = limits.TRIGGER_SECONDS_MAX  # for each trigger
 
 
-class _Fired(NamedTuple):
+class _TriggerRun(NamedTuple):
     """A trigger with the inputs of one run."""
 
     trigger: Trigger
@@ -164,7 +164,7 @@ class TriggerRunner:
         Changes ``root``, and returns the write set with those changes; the same object if there are
         none. After a ``GraphError``, the root must be dropped.
         """
-        fired: list[_Fired] = []
+        fired: list[_TriggerRun] = []
         touched = Touched(write_set.steps)
         checks_later = defers_checks(before) and not write_set.has_schema
         if checks_later:
@@ -177,8 +177,8 @@ class TriggerRunner:
                 present = root.triggers.by_name.get(trigger.name)
                 if present is None or trigger.name in dropped or present.paused:
                     continue  # this transaction has dropped or paused the trigger
-                with self._failing(context, trigger):
-                    fired_trigger = self._events(
+                with self._as_trigger_failure(context, trigger):
+                    fired_trigger = self._collect_events(
                         context, present, before, root, touched, supervision
                     )
                 if fired_trigger is not None:
@@ -190,7 +190,7 @@ class TriggerRunner:
                 added = WriteSet(triggers=(self._enqueue(context, due, root),))
                 root.apply(added)
             else:
-                with self._failing(context, due.trigger):
+                with self._as_trigger_failure(context, due.trigger):
                     added = self._run(context, due, root, is_partial=checks_later)
                 trigger_writes.append((due.trigger, added))
             whole.extend(added)
@@ -198,11 +198,11 @@ class TriggerRunner:
             try:
                 root.check(whole)
             except RequiredPropertyError:
-                self._blame(context, root, write_set, trigger_writes)
+                self._raise_for_violating_trigger(context, root, write_set, trigger_writes)
                 raise
         return whole
 
-    def _blame(
+    def _raise_for_violating_trigger(
         self,
         context: RequestContext,
         root: Root,
@@ -218,10 +218,10 @@ class TriggerRunner:
         except RequiredPropertyError:
             return
         for trigger, added in written:
-            with self._failing(context, trigger):
+            with self._as_trigger_failure(context, trigger):
                 root.check(added)
 
-    def _events(
+    def _collect_events(
         self,
         context: RequestContext,
         trigger: Trigger,
@@ -229,7 +229,7 @@ class TriggerRunner:
         root: Root,
         touched: Touched,
         supervision: Supervision,
-    ) -> _Fired | None:
+    ) -> _TriggerRun | None:
         """Collect the events that a trigger reads, as its user may see them.
 
         Returns None if the write does not fire the trigger.
@@ -239,7 +239,9 @@ class TriggerRunner:
         # If the owner is dropped or suspended, the firing is queued with unfiltered events.
         may_wait = definition.after_commit
         user, absence = (
-            (request, None) if definition.as_invoker else self._owner(context, trigger, may_wait)
+            (request, None)
+            if definition.as_invoker
+            else self._owner_request(context, trigger, may_wait)
         )
         body = body_of(definition)
         metadata = request.metadata if body.uses_metadata and isinstance(request, Begin) else b""
@@ -256,9 +258,9 @@ class TriggerRunner:
             return None
         if absence is not None and not may_wait:
             raise absence
-        return _Fired(trigger, trigger_context, events, metadata, absence)
+        return _TriggerRun(trigger, trigger_context, events, metadata, absence)
 
-    def _owner(
+    def _owner_request(
         self, context: RequestContext, trigger: Trigger, may_wait: bool
     ) -> tuple[Request, GraphError | None]:
         """Return (a request with the privileges of the trigger's owner, None).
@@ -272,7 +274,7 @@ class TriggerRunner:
         except GraphError as error:
             return Begin(), error
 
-    def _enqueue(self, context: RequestContext, fired: _Fired, root: Root) -> Enqueue | Fail:
+    def _enqueue(self, context: RequestContext, fired: _TriggerRun, root: Root) -> Enqueue | Fail:
         """Build the change that queues a run of an AFTER COMMIT trigger in its backlog.
 
         If the backlog is full and waits for a user or a function that does not exist, the run is
@@ -288,9 +290,9 @@ class TriggerRunner:
         )
         share = database.record.memory_bytes_max // limits.AWAITED_BACKLOG_PARTS
         is_large = share and pending_bytes(database.record, root) + len(firing.events) > share
-        if (is_full or is_large) and (obstacle := self._obstacle(database, trigger)):
+        if (is_full or is_large) and (obstacle := self._reason_to_wait(database, trigger)):
             reason = f"Its backlog is full, so a run was discarded. {obstacle.message}"
-            return Fail(trigger.name, _noted(obstacle.code, reason))
+            return Fail(trigger.name, _error_summary(obstacle.code, reason))
         if is_full:
             raise GraphError(
                 ErrorText(
@@ -303,7 +305,7 @@ class TriggerRunner:
             )
         return Enqueue(trigger.name, firing)
 
-    def _obstacle(self, database: ServerDatabase, trigger: Trigger) -> GraphError | None:
+    def _reason_to_wait(self, database: ServerDatabase, trigger: Trigger) -> GraphError | None:
         """The reason why a trigger's next run must wait for a user or a function to be created."""
         try:
             self._binder.engine(database.record).prepare(body_of(trigger.definition).text)
@@ -312,7 +314,7 @@ class TriggerRunner:
             return FunctionUnavailable(error.message, code=error.code)
         return self.users.obstacle(database, trigger)
 
-    def _firing(self, context: RequestContext, fired: _Fired) -> Firing:
+    def _firing(self, context: RequestContext, fired: _TriggerRun) -> Firing:
         """Build the queued form of a run: its encoded events, and the user as whom it will run.
 
         For a trigger that runs as its owner, the user is set only if the owner is absent now. That
@@ -335,14 +337,16 @@ class TriggerRunner:
     @staticmethod
     def is_due(context: RequestContext, newest: Root) -> bool:
         """Whether the request's trigger has a queued run whose transaction has committed."""
-        own, committed = (
+        newest_trigger, committed_trigger = (
             root.triggers.by_name.get(context.trigger) for root in (newest, context.database.view())
         )
-        if own is None or committed is None or not own.backlog:
+        if newest_trigger is None or committed_trigger is None or not newest_trigger.backlog:
             return False
         # Firings are numbered in order, and ``dequeued`` is the number of the oldest one in a
         # backlog. The right side is the number of firings that committed transactions have queued.
-        return own.dequeued < committed.dequeued + len(committed.backlog)
+        # Firings are numbered in order, and ``dequeued`` is the number of the oldest one in a
+        # backlog. The right side is the number of firings that committed transactions have queued.
+        return newest_trigger.dequeued < committed_trigger.dequeued + len(committed_trigger.backlog)
 
     def run_backlog(
         self, context: RequestContext, root: Root, supervision: Supervision
@@ -357,9 +361,9 @@ class TriggerRunner:
         definition = trigger.definition
         firing = trigger.backlog.first
         dequeue = WriteSet(triggers=(Dequeue(trigger.name, trigger.dequeued),))
-        if (obstacle := self._obstacle(context.database, trigger)) is not None:
+        if (obstacle := self._reason_to_wait(context.database, trigger)) is not None:
             raise self._failure(context, trigger, obstacle, may_pass=True)
-        with self._failing(context, trigger):
+        with self._as_trigger_failure(context, trigger):
             identity = firing.invoker if definition.as_invoker else definition.owner
             user = self.users.request_of(identity, firing.token_roles)
             if supervision.before_rows is not None:
@@ -371,7 +375,9 @@ class TriggerRunner:
             # Here ``invoker`` marks events that were queued unfiltered, while the owner was absent.
             if firing.invoker and not definition.as_invoker and restrictions and restrictions.hides:
                 raise GraphError(_NOT_FOR_OWNER, code=codes.FORBIDDEN)
-            write_set = self._run(context, _Fired(trigger, trigger_context, events, metadata), root)
+            write_set = self._run(
+                context, _TriggerRun(trigger, trigger_context, events, metadata), root
+            )
         root.apply(dequeue)
         write_set.extend(dequeue)
         return write_set
@@ -379,21 +385,25 @@ class TriggerRunner:
     # ----------------------------------------------------------------- one run
 
     def _run(
-        self, context: RequestContext, fired: _Fired, root: Root, *, is_partial: bool = False
+        self, context: RequestContext, fired: _TriggerRun, root: Root, *, is_partial: bool = False
     ) -> WriteSet:
         """Run a trigger's statement on ``root``, and return its writes.
 
         With ``is_partial``, the check of required properties is left to the caller.
         """
-        own = fired.context
+        trigger_context = fired.context
         definition = fired.trigger.definition
         values = tuple(map(context.database.restated, definition.parameters))
         if values != definition.parameters:
             definition = replace(definition, parameters=values)
         body = body_of(definition)
-        prepared = own.engine.prepare(body.text)
-        self._guard.check_rights(own.user, own.database, rights_for(prepared))
-        work = own.new_transaction(root, context.database.ids, explicit=is_partial, shared=False)
+        prepared = trigger_context.engine.prepare(body.text)
+        self._guard.check_rights(
+            trigger_context.user, trigger_context.database, rights_for(prepared)
+        )
+        work = trigger_context.new_transaction(
+            root, context.database.ids, explicit=is_partial, shared=False
+        )
         parameters = body.parameters(fired.events, work.root, client_metadata(fired.metadata))
         for _ in work.run(prepared, parameters).chunks():
             pass  # a read-only statement raises its errors only while its rows are consumed
@@ -445,7 +455,7 @@ class TriggerRunner:
     # ----------------------------------------------------------------- failures
 
     @contextmanager
-    def _failing(self, context: RequestContext, trigger: Trigger) -> Iterator[None]:
+    def _as_trigger_failure(self, context: RequestContext, trigger: Trigger) -> Iterator[None]:
         """Report an error in the ``with`` block as the trigger's failure, except corruption."""
         try:
             yield
@@ -483,7 +493,9 @@ class TriggerRunner:
         may_pass = may_pass or error.code.startswith("Neo.TransientError")
         # A retry would exceed the same limit again.
         is_temporary = may_pass and not isinstance(error, LimitError)
-        record = WriteSet(triggers=(Fail(trigger.name, _noted(error.code, reason)),))
+        record = WriteSet(triggers=(Fail(trigger.name, _error_summary(error.code, reason)),))
+        # Decide what becomes of a queued run (``context.trigger`` is set): it stays in its backlog
+        # until a function, a user or room appears, or it is given up and dequeued.
         stall = Cause.TOO_LONG if error.code == TIMED_OUT else None
         if context.trigger and isinstance(error, FunctionUnavailable):
             stall = Cause.NO_FUNCTION
@@ -547,14 +559,14 @@ class TriggerRunner:
 
     # ----------------------------------------------------------------- long writes
 
-    def read_set(self, context: RequestContext, own: ReadSet) -> ReadSet:
-        """Extend ``own``, the read set of a long write's statement, by what its triggers read.
+    def read_set(self, context: RequestContext, statement_reads: ReadSet) -> ReadSet:
+        """Extend the read set of a long write's statement by what its triggers read.
 
         The entities in the triggers' events need not be added, because the statement has read them.
         The exception is the nodes at the other end of relationships that DETACH DELETE removes.
         """
         database = context.database
-        reads = own
+        reads = statement_reads
         triggers = database.head.triggers
         engine = self._binder.engine(database.record)
         running = [each for each in triggers.active if not each.definition.after_commit]
@@ -562,8 +574,8 @@ class TriggerRunner:
             running = [each for each in triggers.by_name.values() if each.name == context.trigger]
         elif context.prepared is not None and context.prepared.kind == "schema":
             running = []
-        knows_entities = bool(own.mentioned) and not (
-            own.deletes or own.links_any or context.trigger
+        knows_entities = bool(statement_reads.mentioned) and not (
+            statement_reads.deletes or statement_reads.links_any or context.trigger
         )
         for trigger in running:
             with suppress(GraphError):  # a trigger that cannot be prepared reads nothing
@@ -575,7 +587,7 @@ class TriggerRunner:
         return reads
 
 
-def _noted(code: str, reason: str) -> str:
+def _error_summary(code: str, reason: str) -> str:
     """Format an error for SHOW TRIGGERS: shortened, and encodable as UTF-8."""
     return f"{code}: {reason}"[:_ERROR_CHARS_MAX].encode(errors="replace").decode()
 

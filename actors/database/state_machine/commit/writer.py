@@ -123,9 +123,9 @@ class Writer:
         self._committed_at = -inf
         self._commit_seconds = 0.0  # the moving average of the time from proposal to commit
         self._staging = Staging()
-        self._others_at = -inf  # when a batch without a long write was last proposed
+        self._short_write_at = -inf  # when a batch without a long write was last proposed
         # Tasks that each wait until all proposals up to the given version are committed or undone.
-        self._after: deque[tuple[int, Task]] = deque()
+        self._deferred_tasks: deque[tuple[int, Task]] = deque()
 
     # ----------------------------------------------------------------- the queue
 
@@ -154,7 +154,7 @@ class Writer:
                 if admitted or self._has_room_for(job):
                     self._queue.put(job, now)
                     self._has_quiet_write |= self._usage.is_quiet(job.tenant)
-                    self._count(job, 1)
+                    self._update_queue_totals(job, 1)
                 else:
                     refused.append(context)
         if refused:
@@ -165,14 +165,14 @@ class Writer:
     def _has_room_for(self, job: Job[RequestContext]) -> bool:
         """Whether the queue's memory limit admits another request. The caller holds the mutex."""
         size = job.work.request.size
-        most = limits.WAITING_WRITES_BYTES_MAX
-        if not size or not self.waiting_bytes or self.waiting_bytes + size <= most:
+        bytes_max = limits.WAITING_WRITES_BYTES_MAX
+        if not size or not self.waiting_bytes or self.waiting_bytes + size <= bytes_max:
             return True
         # A database with little in the queue may exceed the limit, so that others cannot starve it.
-        is_modest = self._bytes_of.get(job.tenant.database, 0) * limits.RESERVE_PARTS < most
-        return is_modest and self.waiting_bytes + size <= 2 * most
+        is_modest = self._bytes_of.get(job.tenant.database, 0) * limits.RESERVE_PARTS < bytes_max
+        return is_modest and self.waiting_bytes + size <= 2 * bytes_max
 
-    def _count(self, job: Job[RequestContext], sign: int) -> None:
+    def _update_queue_totals(self, job: Job[RequestContext], sign: int) -> None:
         """Count a write that enters the queue (1) or leaves it (-1). The caller holds the mutex."""
         self.waiting += sign
         if sign < 0 and self._unblocked:
@@ -189,18 +189,18 @@ class Writer:
 
     def defer(self, task: Task) -> None:
         """Call ``task`` once all writes executed so far have been committed or undone."""
-        self._after.append((self._replica.version, task))
+        self._deferred_tasks.append((self._replica.version, task))
 
     def run_pending(self) -> float:
         """Execute and propose waiting writes, up to the limit on uncommitted batches.
 
         Returns the seconds after which to call it again, or 0 if only an event can bring work.
         """
-        while self._after and self._replica.is_settled(self._after[0][0]):
-            _, task = self._after.popleft()
+        while self._deferred_tasks and self._replica.is_settled(self._deferred_tasks[0][0]):
+            _, task = self._deferred_tasks.popleft()
             task()
         if self.waiting and self._replica.soft_state.role is not Role.LEADER:
-            self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
+            self._refuse(self._remove_queued(lambda _: True), Status.NOT_LEADER)
         long_writes = self.long_writes
         delay = 0.0
         end = self._clock() + _RUN_SECONDS_MAX
@@ -254,13 +254,16 @@ class Writer:
             return 0.0
         round_trip_ms = self._host.round_trip().smoothed_ms
         # The number of additional batches that may be under way because the majority is distant.
-        further = overlapping_batches(round_trip_ms)
+        extra_batches = overlapping_batches(round_trip_ms)
         if self.waiting >= limits.OVERLAPPING_BATCH_MIN or self._fills_batch():
             batches = len(pending) - len(self._staging.window.inflight)
-            return 0.0 if batches < limits.LARGE_BATCHES_MAX + further else inf
-        if not further or sum([len(one.payload) for one in pending]) > limits.OVERLAPPING_BYTES_MAX:
+            return 0.0 if batches < limits.LARGE_BATCHES_MAX + extra_batches else inf
+        if (
+            not extra_batches
+            or sum([len(one.payload) for one in pending]) > limits.OVERLAPPING_BYTES_MAX
+        ):
             return inf
-        due = pending[-1].proposed_at + round_trip_ms / 1000 / (further + 1)
+        due = pending[-1].proposed_at + round_trip_ms / 1000 / (extra_batches + 1)
         return max(due - self._clock(), 0.0)
 
     def _holds_awaited_lock(self) -> bool:
@@ -299,7 +302,7 @@ class Writer:
                 jobs.sort(key=lambda job: job not in self._unblocked)
             self._has_quiet_write = False
             for job in jobs:
-                self._count(job, -1)
+                self._update_queue_totals(job, -1)
         return jobs
 
     def _should_stage(self, write: LongWrite) -> bool:
@@ -323,9 +326,11 @@ class Writer:
         self.propose(log_commands.encode(part))
         self._staging.window.sent(self._replica.version, len(part.data), self._clock() * 1000)
 
-    def _has_others(self) -> bool:
+    def _has_other_writers(self) -> bool:
         """Whether any client is writing besides those whose writes are long writes."""
-        return bool(self.waiting) or self._clock() - self._others_at < limits.OTHER_WRITES_SECONDS
+        return (
+            bool(self.waiting) or self._clock() - self._short_write_at < limits.OTHER_WRITES_SECONDS
+        )
 
     def _would_stage(self, database: ServerDatabase, size: int) -> bool:
         """Whether a write set of ``size`` bytes is proposed in parts, if it is a long write's.
@@ -333,7 +338,7 @@ class Writer:
         A leader with followers stages even while nobody else writes, since a link may be so thin
         that somebody begins to before the write is committed.
         """
-        has_others = self._has_others()
+        has_others = self._has_other_writers()
         if not (has_others or len(self._host.voters()) > 1) or self.room.disk_refusal:
             return False
         return self._staging.is_worthwhile(size, has_others=has_others)
@@ -404,7 +409,7 @@ class Writer:
                 job.priority = FINISHING + 1
                 self._queue.put(job, self._clock())
                 self._unblocked.add(job)
-                self._count(job, 1)
+                self._update_queue_totals(job, 1)
 
     def sweep(self, now: float) -> None:
         """Refuse the writes that have timed out, or that wait for an unresponsive majority."""
@@ -413,18 +418,20 @@ class Writer:
             self._requeue_blocked()
         self._discard_staged()
         if self.is_late():
-            self._refuse(self._take(lambda _: True), Status.OVERLOADED)
+            self._refuse(self._remove_queued(lambda _: True), Status.OVERLOADED)
         elif not self._replica.leading_term:  # a new leader cannot commit its first entry
-            self._refuse(self._take(lambda job: job.work.deadline < now), Status.NOT_LEADER)
-        elif self.waiting and (gone := self._take(lambda job: job.is_abandoned(now))):
+            self._refuse(
+                self._remove_queued(lambda job: job.work.deadline < now), Status.NOT_LEADER
+            )
+        elif self.waiting and (gone := self._remove_queued(lambda job: job.is_abandoned(now))):
             self._responder.reply_all([(c, self._executor.refusal(c, now)) for c in gone])
 
-    def _take(self, chosen: Callable[[Job[RequestContext]], bool]) -> list[RequestContext]:
+    def _remove_queued(self, chosen: Callable[[Job[RequestContext]], bool]) -> list[RequestContext]:
         """Remove and return the queued writes for which ``chosen`` is true, in order of arrival."""
         with self._mutex:
             jobs = sorted(self._queue.remove(chosen, self._clock()), key=_NUMBER)
             for job in jobs:
-                self._count(job, -1)
+                self._update_queue_totals(job, -1)
         return [job.work for job in jobs]
 
     def _refuse(self, contexts: Sequence[RequestContext], status: Status) -> None:
@@ -440,7 +447,7 @@ class Writer:
         thread_time = self._runtime.thread_time
         contexts = [job.work for job in jobs]
         started = thread_time()
-        before = [context.run_seconds for context in contexts]
+        run_seconds_before = [context.run_seconds for context in contexts]
         everything = contexts if finished is None else [finished.context, *contexts]
         for database, group in self._by_database(everything, batch).items():
             try:
@@ -452,13 +459,13 @@ class Writer:
             Intake(pipeline, self._replica, self._executor, self.resubmit).take(group, finished)
         seconds = thread_time() - started
         if finished is None:
-            self._charge_tenants(jobs, before, seconds)
+            self._charge_tenants(jobs, run_seconds_before, seconds)
         if batch.answers:
             written = [database for database in batch.written if not database.dropped]
             self.propose(batch.encode(self._staging), batch.answers, batch, written, batch.authors)
             self.work_seconds += seconds + (0.0 if finished is None else finished.finished.seconds)
             if finished is None:
-                self._others_at = self._clock()
+                self._short_write_at = self._clock()
         if finished is not None and finished.attempt is self._staging.attempt:
             self._staging.end()
         if batch.at_once:
@@ -472,7 +479,9 @@ class Writer:
 
         ``before`` has their earlier ``run_seconds``. A COMMIT counts by the size of its write set.
         """
-        weights = [_weight(job.work, earlier) for job, earlier in zip(jobs, before, strict=True)]
+        weights = [
+            _estimated_seconds(job.work, earlier) for job, earlier in zip(jobs, before, strict=True)
+        ]
         unit = seconds / (sum(weights) or 1.0)
         usage = self._usage
         with self._mutex:
@@ -598,7 +607,7 @@ class Writer:
         assert self.is_format_raised or log_commands.sets_format(payload)
         ids, keys = (batch.ids, batch.keys) if batch is not None else ([], {})
         version = replica.speculate(payload, now, answers, ids, keys, written)
-        encoded = self._encoded(authors) if authors else b""
+        encoded = self._encode_authors(authors) if authors else b""
         entries = log_commands.split(payload, self._wall_clock.stamp_ms(), encoded)
         # Whether this batch closely follows the last commit, as in a steady stream of writes.
         in_stream = batch is not None and now - self._committed_at < limits.COMMIT_DELAY_MS / 1000
@@ -606,7 +615,7 @@ class Writer:
             WriteProposal(version, replica.leading_term, self._generation, entries, in_stream)
         )
 
-    def _encoded(self, authors: _Authors) -> bytes:
+    def _encode_authors(self, authors: _Authors) -> bytes:
         """Encode the authors for the databases that keep their past; empty if there are none."""
         commits = {
             database.record.number: [self._author(context) for context in contexts]
@@ -635,7 +644,7 @@ class Writer:
         if self._staging.window.inflight:
             now_ms = self._committed_at * 1000
             trip = self._host.round_trip()
-            has_others = self._has_others()
+            has_others = self._has_other_writers()
             self._staging.committed(speculation.version, now_ms, trip, has_others=has_others)
         return [(context, reply(index)) for context, reply in speculation.answers]
 
@@ -663,10 +672,10 @@ class Writer:
             if context.transaction is not None:
                 transactions.close(context.transaction)
         self._refuse(self.long_writes.take_all(), Status.NOT_LEADER)
-        self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
+        self._refuse(self._remove_queued(lambda _: True), Status.NOT_LEADER)
 
 
-def _weight(context: RequestContext, earlier_seconds: float) -> float:
+def _estimated_seconds(context: RequestContext, earlier_seconds: float) -> float:
     """Estimate the seconds that a write has just taken, to compare it with others in its batch."""
     work = None if context.transaction is None else context.transaction.work
     steps = 0 if work is None else len(work.write_set.steps)

@@ -11,6 +11,9 @@ A merge is three-way, as in Git: ``base`` is the graph from which the branch beg
 parent's graph, and ``theirs`` the branch's. A *head* includes uncommitted writes, and a *view* does
 not. A merge is computed *beside* if that happens in a query thread. Its *premises* are the facts
 that must not change meanwhile. The *past* is a database's time-travel history.
+
+The entry point is ``Branching.execute``. It handles CREATE BRANCH, DROP BRANCH, MERGE BRANCH,
+UPDATE BRANCH, SHOW BRANCH STATUS and SHOW BRANCH CONFLICTS.
 """
 
 from collections.abc import Callable
@@ -163,7 +166,7 @@ class Branching:
             self._answer(context, "unchanged")
             return
         if isinstance(change, BranchStatus):
-            self._status(context, self._databases.named(name))
+            self._answer_status(context, self._databases.named(name))
             return
         parent = self._databases.named(record.name)
         parent.check_not_moving()
@@ -244,7 +247,7 @@ class Branching:
         restrictions = self._guard.restrictions(request, parent)
         return review.Reviewer(restrictions, self._guard.sees_schema(request, parent), check)
 
-    def _status(self, context: RequestContext, branch: ServerDatabase) -> None:
+    def _answer_status(self, context: RequestContext, branch: ServerDatabase) -> None:
         """Answer with the row of SHOW BRANCH STATUS."""
         parent = branch.parent
         base = branch.base
@@ -308,7 +311,7 @@ class Branching:
         4. Propose the result, or queue the statement again with the finished attempt.
         """
         parent = self._lead_both(change, branch)
-        restrictions = self._guard.restrictions(context.request, _written(change, branch))
+        restrictions = self._guard.restrictions(context.request, _written_database(change, branch))
         reverts = branch.record.reverts
         premises = branch, branch.version, self._databases.exchange_count, restrictions, reverts
         attempts = 0
@@ -321,6 +324,8 @@ class Branching:
                 state = None  # that attempt has checked it
                 if earlier.commit(parent.head, partial(propose, earlier.later)):
                     return
+            # The last premise is ``reverts``. While that is unchanged, the commits already read
+            # stay valid.
             later = earlier.later if earlier.premises[-1] == reverts else None
         is_beside = attempts < ATTEMPTS_BESIDE_MAX and _is_large(parent, branch)
         if reverts is not None and (later is None or attempts < ATTEMPTS_BESIDE_MAX):
@@ -344,7 +349,7 @@ class Branching:
             reviewer = self._reviewer(context.request, parent.record, check)
             if state is not None:
                 if reviewer.state(diff.diff(start, theirs, check)) != state:
-                    raise _changed(branch.name, state)
+                    raise _branch_changed_error(branch.name, state)
                 if not reviewer.sees_schema and diff.rules_of(start) != diff.rules_of(theirs):
                     raise hidden()
             if isinstance(change, MergeBranch):
@@ -361,12 +366,16 @@ class Branching:
             if isinstance(change, UpdateReviewed):
                 _check_reviewed(branch.name, plan(), reviewer.sees_schema, change.state)
             winner = merging.Winner(conflicts.Side(keep), ids) if keep else None
-            return self._work_out(context, change, branch, plan(winner=winner), restrictions)
+            return self._prepare_or_report_conflicts(
+                context, change, branch, plan(winner=winner), restrictions
+            )
 
         if is_beside:
             parent.used_at = branch.used_at = context.deadline  # so that neither is closed
             premises = branch, branch.view_version, *premises[2:]
-            self._beside(context, work, partial(MergeAttempt, attempts + 1, premises, later))
+            self._run_in_query_thread(
+                context, work, partial(MergeAttempt, attempts + 1, premises, later)
+            )
         elif (prepared := work()) is not None:
             propose(later, prepared)
 
@@ -387,7 +396,7 @@ class Branching:
             )
         return parent
 
-    def _beside(
+    def _run_in_query_thread(
         self,
         context: RequestContext,
         work: Callable[[], PreparedMerge | None],
@@ -401,7 +410,7 @@ class Branching:
 
         self._background_work.run(context, run)
 
-    def _work_out(
+    def _prepare_or_report_conflicts(
         self,
         context: RequestContext,
         change: _Merging,
@@ -413,7 +422,7 @@ class Branching:
         assert branch.parent is not None, "it is a branch"
         request = context.request
         parent = branch.parent.record
-        written = _written(change, branch)
+        written = _written_database(change, branch)
         if change.keeps_writes and not (planned.conflict_count or planned.twins):
             # Most merges violate no constraint, so try that before searching for violations.
             with suppress(ConstraintError):
@@ -483,7 +492,7 @@ class Branching:
         return assigned
 
 
-def _written(change: _Merging, branch: ServerDatabase) -> DatabaseRecord:
+def _written_database(change: _Merging, branch: ServerDatabase) -> DatabaseRecord:
     """The database that gets the write sets, and in which the user needs the rights for them."""
     assert branch.parent is not None, "it is a branch"
     return branch.record if isinstance(change, UpdateBranch) else branch.parent.record
@@ -522,7 +531,7 @@ def _check_reviewed(branch: str, undecided: BranchMerge, sees_schema: bool, stat
         )
 
 
-def _changed(branch: str, state: str) -> GraphError:
+def _branch_changed_error(branch: str, state: str) -> GraphError:
     # The present state is not named, so that nobody merges it without a look.
     return GraphError(
         f"The branch '{branch}' is not in the state {state!r}: its changes are not those that were "

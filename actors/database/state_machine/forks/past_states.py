@@ -6,6 +6,10 @@ moment is first resolved to a bookmark, in the same way.
 
 A *position* is a bookmark (a log index) or a *moment* (a timestamp). A *step* of the clock is a
 jump of the leader's wall clock, after which timestamps no longer order the states.
+
+The entry point is ``PastStates.request``. For example, ``CREATE BRANCH ... AS OF`` calls it with a
+position. If no cached state matches, a ``ReplayPlan`` replays recorded writes onto a stored graph,
+and the request is then served again from the cache.
 """
 
 from collections import deque
@@ -108,9 +112,9 @@ class PastStates:
         then: Callable[[PastState], None],
     ) -> None:
         """Call ``then`` with the state at a position, in this thread, or else fail the request."""
-        self._serve(_PastStateRequest(context, database, position, then))
+        self._answer_or_start(_PastStateRequest(context, database, position, then))
 
-    def _serve(self, wanted: _PastStateRequest) -> None:
+    def _answer_or_start(self, wanted: _PastStateRequest) -> None:
         """Answer a request from the caches, or start the slow work that it needs.
 
         It is called again after each piece of that work: resolving a moment, and building a state.
@@ -123,7 +127,7 @@ class PastStates:
                 key = database.record.number, position.value
                 position, until = self._resolved.get(key, (position, -inf))
                 if self._runtime.clock() >= until:
-                    self._start(wanted, partial(self._resolve, wanted, window))
+                    self._run_or_queue(wanted, partial(self._resolve, wanted, window))
                     return
             position = window.translated(position)
             window.check_position(position, index)
@@ -132,11 +136,11 @@ class PastStates:
                 window.check_state(state_or_plan, position)
                 then(state_or_plan)
             else:
-                self._start(wanted, partial(self._build, wanted, state_or_plan))
+                self._run_or_queue(wanted, partial(self._build, wanted, state_or_plan))
         except Exception as error:
             self._responder.fail(context, error)
 
-    def _start(self, wanted: _PastStateRequest, task: Callable[[], None]) -> None:
+    def _run_or_queue(self, wanted: _PastStateRequest, task: Callable[[], None]) -> None:
         """Run a request's task in a query thread, or else let the request wait for its turn."""
         if not self._is_building:
             self._is_building = True
@@ -169,7 +173,7 @@ class PastStates:
             until = self._runtime.clock() + _RESOLVED_SECONDS
             kept[wanted.database.record.number, wanted.position.value] = resolved, until
             self._resolved = kept
-        self._go_on(None if resolved is None else wanted._replace(position=resolved))
+        self._serve_waiting(None if resolved is None else wanted._replace(position=resolved))
 
     def _build(self, wanted: _PastStateRequest, recipe: ReplayPlan) -> None:
         """Build a state within its request's limits of time and memory, in a query thread."""
@@ -178,18 +182,18 @@ class PastStates:
             state = recipe.build(self._background_work.limits_check(wanted.context))
         except Exception as error:
             self._responder.fail(wanted.context, error)
-        self._background_work.submit(partial(self._built, wanted, state))
+        self._background_work.submit(partial(self._on_built, wanted, state))
 
     @confined_to(MACHINE)
-    def _built(self, wanted: _PastStateRequest, state: PastState | None) -> None:
+    def _on_built(self, wanted: _PastStateRequest, state: PastState | None) -> None:
         if state is not None:
             self._pasts.remember(state)
-        self._go_on(None if state is None else wanted)
+        self._serve_waiting(None if state is None else wanted)
 
-    def _go_on(self, first: _PastStateRequest | None) -> None:
+    def _serve_waiting(self, first: _PastStateRequest | None) -> None:
         """Serve ``first``, whose task has succeeded, and then the requests that wait."""
         waiting = self._waiting
         self._waiting = deque()
         self._is_building = False
         for each in waiting if first is None else (first, *waiting):
-            self._serve(each)
+            self._answer_or_start(each)

@@ -73,14 +73,14 @@ _PACKER: Final = Packer()
 _WINNERS: Final = {"present": Side.PARENT, "past": Side.BRANCH}
 
 
-class _Found(NamedTuple):
+class _RevertProgress(NamedTuple):
     """The intermediate results that query threads have computed for a revert."""
 
     states: tuple[PastState, ...] = ()  # the earlier state, and then the later one
     attempt: MergeAttempt | None = None
 
 
-class _Task(NamedTuple):
+class _RevertInputs(NamedTuple):
     """The inputs from which a query thread computes a revert."""
 
     context: RequestContext
@@ -127,19 +127,21 @@ class Reverting:
 
     def execute(self, context: RequestContext, change: Revert, prepared: object) -> None:
         """Take the next step of a revert, or of listing its conflicts. Raises ``GraphError``."""
-        database, target = self._authorized(context, change)
-        found = prepared if isinstance(prepared, _Found) else _Found()
+        database, target = self._authorized_databases(context, change)
+        progress = prepared if isinstance(prepared, _RevertProgress) else _RevertProgress()
         positions = position_of(change.before), position_of(change.after)
-        if len(found.states) < len(positions):
+        if len(progress.states) < len(positions):
 
-            def go_on(state: PastState) -> None:
-                self._resume(context, _Found((*found.states, state)))
+            def resume_with_state(state: PastState) -> None:
+                self._resume(context, _RevertProgress((*progress.states, state)))
 
-            self._states.request(context, database, positions[len(found.states)], go_on)
+            self._states.request(
+                context, database, positions[len(progress.states)], resume_with_state
+            )
             return
-        for state, position in zip(found.states, positions, strict=True):
+        for state, position in zip(progress.states, positions, strict=True):
             self._states.confirm(database, state, position)
-        before, after = found.states
+        before, after = progress.states
         if before.start.log_index > after.start.log_index:
             raise refused(
                 f"The state {change.before} is later than {change.after}. Name the earlier first"
@@ -156,12 +158,12 @@ class Reverting:
         index = self._progress.applied_index
         past = PastAccess(window, self._databases.pasts, self._guard, request, index)
         restrictions = self._guard.restrictions(request, target.record)
-        task = _Task(
+        task = _RevertInputs(
             context, change, past, before, after, database, target, target.ids, restrictions
         )
-        self._attempt(task, found)
+        self._commit_or_attempt_again(task, progress)
 
-    def _authorized(
+    def _authorized_databases(
         self, context: RequestContext, change: Revert
     ) -> tuple[ServerDatabase, ServerDatabase]:
         """Find the database whose past is read, and the one that is written, and check both."""
@@ -194,11 +196,11 @@ class Reverting:
             check_not_following(target.head)
         return database, target
 
-    def _attempt(self, task: _Task, found: _Found) -> None:
+    def _commit_or_attempt_again(self, task: _RevertInputs, progress: _RevertProgress) -> None:
         """Propose the last attempt if it is still valid, and make another one if not."""
         context = task.context
         target = task.target
-        earlier = found.attempt
+        earlier = progress.attempt
         reverts = target.record.reverts
         premises = target, task.restrictions, self._databases.exchange_count, reverts
         if earlier is not None and earlier.premises != premises:
@@ -211,13 +213,15 @@ class Reverting:
         if earlier is not None and earlier.later is not None and number > ATTEMPTS_BESIDE_MAX:
             check = self._background_work.limits_check(context)
             assigned = earlier.later.up_to_head()
-            if (prepared := self._work_out(task, target.head, assigned, check)) is not None:
+            if (
+                prepared := self._prepare_or_report_conflicts(task, target.head, assigned, check)
+            ) is not None:
                 self._propose(task, prepared)
             return
         # The uncommitted writes in the head may be undone before the work ends.
         present = target.view()
         sides = Sides(task.after.root, task.database.view(), task.before.root)
-        fork = None if target is task.database else target.base
+        branch_base = None if target is task.database else target.base
         first, since = (state.start.log_index for state in (task.before, task.after))
         later = LaterCommits(self._states.window_of, task.database, since, reverts, first)
 
@@ -225,19 +229,25 @@ class Reverting:
             check = self._background_work.limits_check(context)
             if earlier is None:
                 self._check_range(task, check)
-            if fork is not None and lacks_changes(sides, fork.recent_root(), check):
+            if branch_base is not None and lacks_changes(sides, branch_base.recent_root(), check):
                 raise refused(
                     f"The branch '{target.name}' lacks commits of this range, or later ones that "
                     f"concern it. Run UPDATE BRANCH `{target.name}` first, or use a new branch"
                 )
-            if (prepared := self._work_out(task, present, later.read(check), check)) is not None:
-                further = _Found(found.states, MergeAttempt(number, premises, later, prepared))
-                self._background_work.submit(partial(self._resume, context, further))
+            if (
+                prepared := self._prepare_or_report_conflicts(
+                    task, present, later.read(check), check
+                )
+            ) is not None:
+                next_progress = _RevertProgress(
+                    progress.states, MergeAttempt(number, premises, later, prepared)
+                )
+                self._background_work.submit(partial(self._resume, context, next_progress))
 
         self._background_work.run(context, run)
 
     @any_thread
-    def _check_range(self, task: _Task, check: Check) -> None:
+    def _check_range(self, task: _RevertInputs, check: Check) -> None:
         """Raise ``GraphError`` unless the commits in the range are those that the client means."""
         change = task.change
         old = task.before.root
@@ -269,8 +279,8 @@ class Reverting:
             )
 
     @any_thread
-    def _work_out(
-        self, task: _Task, present: Root, assigned: Assignments, check: Check
+    def _prepare_or_report_conflicts(
+        self, task: _RevertInputs, present: Root, assigned: Assignments, check: Check
     ) -> PreparedMerge | None:
         """Prepare a revert, or answer with its conflicts."""
         context, change, past, before, after, _, _, ids, restrictions = task
@@ -297,7 +307,7 @@ class Reverting:
         return self._prepare(task, planned)
 
     @any_thread
-    def _prepare(self, task: _Task, planned: BranchMerge) -> PreparedMerge:
+    def _prepare(self, task: _RevertInputs, planned: BranchMerge) -> PreparedMerge:
         first, last = (state.start.log_index for state in (task.before, task.after))
         if not (planned.write_sets or is_undone(task.past.window, first, last, planned.check)):
             # The range has changed no value. The past must still record that it no longer counts.
@@ -305,7 +315,7 @@ class Reverting:
         request = task.context.request
         return self._preparer.prepare(request, task.target.record, planned, task.restrictions)
 
-    def _propose(self, task: _Task, prepared: PreparedMerge) -> None:
+    def _propose(self, task: _RevertInputs, prepared: PreparedMerge) -> None:
         """Propose a prepared revert, or answer "unchanged" if there is nothing to record."""
         context = task.context
         target = task.target
@@ -325,7 +335,9 @@ class Reverting:
                 encoded = self._writer.commit_alone(target, write)
                 self._propose_in_branch(task, (before, after), encoded)
 
-    def _propose_in_branch(self, task: _Task, ends: tuple[str, str], encoded: list[bytes]) -> None:
+    def _propose_in_branch(
+        self, task: _RevertInputs, ends: tuple[str, str], encoded: list[bytes]
+    ) -> None:
         """Propose a revert in a branch, and add its range ``ends`` to the branch's record."""
         context = task.context
         branch = task.target

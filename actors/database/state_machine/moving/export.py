@@ -3,6 +3,11 @@
 A copy goes in *rounds*. Each takes one committed state, and has only the blocks that the earlier
 rounds lacked. The round of the frozen state ends with a block that lists the top block of each
 graph and has the manifest. Nothing here knows what a block holds.
+
+``mover.py`` keeps one ``Export`` for a copy. For each request of the target group, it calls
+``go_on`` in the state machine's thread, and then ``next_piece`` in a query thread. A *block* is a
+piece of a stored graph, named by its hash, so a later round repeats only what was written
+meanwhile. A database is *frozen*, and takes no writes, during the last round.
 """
 
 from collections.abc import Iterator
@@ -62,7 +67,7 @@ class Export:
         self.piece = -1  # the number of the newest piece
         self.answer: MoveAnswer | None = None  # the current piece; None while it is being built
         self.round_bytes = 0  # the size of the database's graph when the newest round began
-        self._known = set(split_names(first.known))
+        self._known_to_target = set(split_names(first.known))
         self._walked: set[bytes] = set()  # the blocks of stored graphs that were already visited
         self._round: Iterator[None] | None = None
         self._records: list[bytes] = []
@@ -77,7 +82,7 @@ class Export:
             roots = _roots(replica, family)
             self.round_bytes = data_bytes(database.recent_root())
             manifest = _manifest(replica, family) if stage is MoveStage.FROZEN else None
-            self._round = self._write(roots, manifest)
+            self._round = self._write_round(roots, manifest)
         self.piece = self.piece + 1
         self.answer = None
 
@@ -95,16 +100,16 @@ class Export:
 
     def keep(self, name: bytes) -> bool:
         """Whether the target has a block already, so that it need not be read."""
-        return name in self._known
+        return name in self._known_to_target
 
     def put(self, name: bytes, data: bytes) -> None:
         """Add a block to the current piece, unless the target has it."""
-        if name not in self._known:
-            self._known.add(name)
+        if name not in self._known_to_target:
+            self._known_to_target.add(name)
             self._records.append(PackedBlock.of(name, data).record)
             self._size += len(data)
 
-    def _write(self, roots: Roots, manifest: MoveManifest | None) -> Iterator[None]:
+    def _write_round(self, roots: Roots, manifest: MoveManifest | None) -> Iterator[None]:
         """Write one round. It yields after each step, so that ``next_piece`` can cut it."""
         tops = {}
         for number, root in roots.items():

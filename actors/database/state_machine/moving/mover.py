@@ -99,7 +99,7 @@ class Mover:
         self._export: Export | None = None
         self._fetched_at = -inf
         # The last observed state of a move, and when it was first seen.
-        self._seen: tuple[Transit | None, float] = None, 0.0
+        self._transit_seen: tuple[Transit | None, float] = None, 0.0
 
     def execute(self, context: RequestContext, prepared: object) -> None:
         """Execute a step of a move: reply at once, or propose a log entry.
@@ -126,9 +126,9 @@ class Mover:
         now = self._clock()
         if now - self._fetched_at > _IDLE_SECONDS_MAX or not self._replica.leading_term:
             self._export = None
-        if transit != self._seen[0]:
-            self._seen = transit, now
-        is_overdue = may_propose and now - self._seen[1] > FROZEN_SECONDS_MAX
+        if transit != self._transit_seen[0]:
+            self._transit_seen = transit, now
+        is_overdue = may_propose and now - self._transit_seen[1] > FROZEN_SECONDS_MAX
         if is_overdue and transit is not None and transit.stage is MoveStage.FROZEN:
             log.warning("a move has stopped writes for too long", database=transit.move.database)
             self._export = None
@@ -136,7 +136,7 @@ class Mover:
             self._writer.propose_directory(encode(kept), [])
 
     def _advance(
-        self, context: RequestContext, stage: MoveStage, after: Transit, *, is_checked: bool
+        self, context: RequestContext, stage: MoveStage, next_state: Transit, *, is_checked: bool
     ) -> None:
         """Propose the next stage of a move, once the conditions for it are met.
 
@@ -144,29 +144,34 @@ class Mover:
         """
         arrivals = self._arrivals
         manifest = None
-        if after.stage is MoveStage.FROZEN:
-            if obstacle := self._drain(self._held(after.move)):
+        if next_state.stage is MoveStage.FROZEN:
+            if obstacle := self._drain(self._moving_database(next_state.move)):
                 self._answer(context, MoveAnswer(stage, obstacle))
                 return
-        elif after.stage is MoveStage.READY and not is_checked:
+        elif next_state.stage is MoveStage.READY and not is_checked:
 
             def check() -> None:
-                arrivals.check(after.top)
-                self._background_work.submit(partial(self._resume, context, after))
+                arrivals.check(next_state.top)
+                self._background_work.submit(partial(self._resume, context, next_state))
 
             self._background_work.run(context, check)
             return
-        elif after.stage is MoveStage.SERVING:
-            manifest = arrivals.manifest(after.top)
+        elif next_state.stage is MoveStage.SERVING:
+            manifest = arrivals.manifest(next_state.top)
         else:
             self._export = None
         self._writer.run_pending()
-        reply = partial(context.reply, Status.DONE, body=msgpack.encode(MoveAnswer(after.stage)))
-        self._writer.propose_directory(encode(MoveAdvanced(after, manifest)), [(context, reply)])
+        reply = partial(
+            context.reply, Status.DONE, body=msgpack.encode(MoveAnswer(next_state.stage))
+        )
+        self._writer.propose_directory(
+            encode(MoveAdvanced(next_state, manifest)), [(context, reply)]
+        )
 
     # ----------------------------------------------------------------- in the source
 
-    def _held(self, move: Move) -> ServerDatabase:
+    def _moving_database(self, move: Move) -> ServerDatabase:
+        """The database that is to move. Raises ``GraphError`` if this group no longer has it."""
         if (database := self._databases.get(move.database)) is None:
             raise refused("The database has been dropped or replaced", codes.DATABASE_NOT_FOUND)
         return database
@@ -196,7 +201,7 @@ class Mover:
             late = MoveAnswer(stage, "Reading the database's storage blocks takes too long")
             self._answer(context, export.answer or late)
         elif step.piece == export.piece + 1:
-            export.go_on(self._replica, self._held(step.move), stage)
+            export.go_on(self._replica, self._moving_database(step.move), stage)
             self._export = export
 
             self._background_work.run(

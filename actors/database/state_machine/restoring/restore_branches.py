@@ -41,7 +41,7 @@ def decide_branches(
 ) -> DirectoryChange:
     """The change that gives ``parent`` a backup's branches. Raises ``GraphError``."""
     names = [f"{parent.name}{SEPARATOR}{_short_name(one)}" for one in saved]
-    dropped = _replaced(parent, directory, discardable)
+    dropped = _branches_to_drop(parent, directory, discardable)
     directory = directory.changed(DirectoryChange(dropped=dropped))
     stored = []
     for name, branch in zip(names, saved, strict=True):
@@ -96,7 +96,7 @@ def _would_discard(names: Sequence[str]) -> GraphError:
     )
 
 
-def _replaced(
+def _branches_to_drop(
     parent: DatabaseRecord, directory: DatabaseDirectory, discardable: Collection[int]
 ) -> tuple[int, ...]:
     """Return the numbers of the existing branches, which a restore will drop.

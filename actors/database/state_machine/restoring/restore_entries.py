@@ -43,18 +43,18 @@ def _replace_graph(replica: Replica, ended: RestoreEnded) -> None:
     with replica.unless_damaged(database):
         # ``capture`` is set only if the leader could not open the old graph.
         if ended.capture:
-            root = _restored(replica.restore_parts, ended)
+            root = _uploaded_graph(replica.restore_parts, ended)
             uuid = root.database or database.record.uuid
             settings = LogSettings(ended.capture, "", int(ended.restore[:8], 16))
             database.replace_graph(root)
             root.database = uuid
             root.changes = ChangeLog().set(settings)
         else:
-            database.head = adopted(_restored(replica.restore_parts, ended), database)
+            database.head = adopted(_uploaded_graph(replica.restore_parts, ended), database)
         replica.show_head(database)
 
 
-def _restored(restore_parts: RestoreParts, ended: RestoreEnded) -> Root:
+def _uploaded_graph(restore_parts: RestoreParts, ended: RestoreEnded) -> Root:
     if (ended.restore, ended.size) != (restore_parts.name, restore_parts.size):
         raise CorruptionError(
             "a log entry is damaged: it completes a restore whose data this server has not received"

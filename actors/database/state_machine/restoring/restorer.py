@@ -18,9 +18,9 @@ by what the next leader finds in the log.
 Outcomes, the cluster's id and its members are not part of a graph and stay as they are. Every
 explicit transaction that was open before conflicts afterwards.
 
-The steps are ``_begin``, ``_blocks`` for each part, ``_end``, which loads the graph in a query
-thread, and ``_exchange``, which proposes the last entry. A graph's *top block* is the root of its
-tree of blocks.
+The steps are ``_begin``, ``_accept_part`` for each part, ``_end``, which loads the graph in a query
+thread, and ``_propose_replacement``, which proposes the last entry. A graph's *top block* is the
+root of its tree of blocks.
 """
 
 from collections.abc import Callable
@@ -158,7 +158,7 @@ class Restorer:
             log.warning("a restore was not gone on with", name=upload.name)
             self._upload = None
         if self._upload is None and self._parts.name and self._writer.has_room():
-            self._drop(self._parts.name)
+            self._propose_drop(self._parts.name)
 
     def lose(self) -> None:
         """Forget the uploaded backup, because the leadership or a proposal was lost."""
@@ -176,9 +176,9 @@ class Restorer:
         if isinstance(statement, BeginRestore):
             self._begin(context, statement)
         else:
-            self._go_on(context, statement)
+            self._continue_upload(context, statement)
 
-    def _go_on(
+    def _continue_upload(
         self, context: RequestContext, statement: PartOfRestore | EndRestore | CancelRestore
     ) -> None:
         upload = self._upload
@@ -196,7 +196,7 @@ class Restorer:
             )
         match statement:
             case PartOfRestore():
-                self._blocks(context, upload, statement)
+                self._accept_part(context, upload, statement)
             case EndRestore():
                 upload.tops = statement.tops
                 self._end(context, upload)
@@ -212,10 +212,10 @@ class Restorer:
         if statement.replace and not statement.follows:
             branches = self._databases.with_branches(context.database)[1:]
             upload.discardable = {one: self._progress.unchanged_since(one) for one in branches}
-        self._branches(upload, "")
+        self._branch_change(upload, "")
         self._upload = upload
         if not upload.discardable:
-            self._begun(context, upload, None)
+            self._answer_begin(context, upload, None)
             return
         upload.loading = True
         graphs = {one.record: _graphs_of(one) for one in upload.discardable}
@@ -227,11 +227,13 @@ class Restorer:
                 check_discardable(states, statement.branches)
             except Exception as error:
                 refusal = error
-            self._host.submit(partial(self._begun, context, upload, refusal))
+            self._host.submit(partial(self._answer_begin, context, upload, refusal))
 
         self._runtime.run_reads(compare)
 
-    def _begun(self, context: RequestContext, upload: _Upload, refusal: Exception | None) -> None:
+    def _answer_begin(
+        self, context: RequestContext, upload: _Upload, refusal: Exception | None
+    ) -> None:
         """Answer the first statement of a restore with its id, or with the reason to refuse it."""
         if self._upload is not upload:
             self._refuse_lost(context)
@@ -248,7 +250,7 @@ class Restorer:
         term = self._progress.soft_state.term
         self._responder.reply(context, context.reply(Status.NOT_LEADER, term))
 
-    def _blocks(self, context: RequestContext, upload: _Upload, part: PartOfRestore) -> None:
+    def _accept_part(self, context: RequestContext, upload: _Upload, part: PartOfRestore) -> None:
         """Verify and propose the blocks that a part completes, or have the client wait."""
         _check_order(upload, part)
         room = self._writer.room
@@ -277,7 +279,7 @@ class Restorer:
         self._propose(upload, b"".join(block.record for block in blocks), context, is_last=True)
 
     def _end(self, context: RequestContext, upload: _Upload) -> None:
-        """Open the uploaded graphs in a query thread, and then continue with ``_exchange``."""
+        """Open the uploaded graphs in a query thread, and then call ``_propose_replacement``."""
         if upload.splitter.rest or not upload.proposed:
             raise _refused(
                 "The last block of the uploaded backup is not complete",
@@ -308,31 +310,33 @@ class Restorer:
                 loaded: Root | Exception = root
             except Exception as error:
                 loaded = error
-            self.loaded.append(partial(self._exchange, context, upload, loaded))
+            self.loaded.append(partial(self._propose_replacement, context, upload, loaded))
             self._host.submit(self.run_pending)
 
         self._runtime.run_reads(load)
 
-    def _exchange(self, context: RequestContext, upload: _Upload, found: Root | Exception) -> None:
+    def _propose_replacement(
+        self, context: RequestContext, upload: _Upload, loaded: Root | Exception
+    ) -> None:
         """Propose the end of a restore once the backup is loaded, or report why it could not be."""
         if self._upload is not upload:
             self._refuse_lost(context)
             return
         self._upload = None
         try:
-            if isinstance(found, CorruptionError):
-                raise _damaged(found.message)
-            if isinstance(found, Exception):
-                raise found
+            if isinstance(loaded, CorruptionError):
+                raise _damaged(loaded.message)
+            if isinstance(loaded, Exception):
+                raise loaded
             _check_target(upload.database, upload.asked)
-            change = self._branches(upload, found.database)
-            is_lost = _is_lost(upload.database)
-            if stops_ttl := _stops_ttl(upload, found):
-                ttl.stop(found)
+            change = self._branch_change(upload, loaded.database)
+            is_unreadable = _is_unreadable(upload.database)
+            if stops_ttl := _stops_ttl(upload, loaded):
+                ttl.stop(loaded)
             if not upload.asked.follows:  # a standby accepts its source's data regardless of quota
-                upload.database.check_size(found)
+                upload.database.check_size(loaded)
         except Exception as error:
-            self._drop(upload.name)
+            self._propose_drop(upload.name)
             self._responder.fail(context, error)
             return
         database = upload.database
@@ -348,42 +352,42 @@ class Restorer:
         authors = {database: [context]}
         # The old graph cannot be opened, so the leader applies the entry at commit, like a
         # follower.
-        if is_lost:
+        if is_unreadable:
             ended = structs.replace(ended, capture=database.record.capture)
             self._writer.propose_directory(
                 log_commands.encode(ended), [done(context)], authors=authors
             )
             return
-        self._writer.exchange(database, found)
+        self._writer.exchange(database, loaded)
         propose = self._writer.propose if change is None else self._writer.propose_directory
         propose(log_commands.encode(ended), [done(context)], written=[database], authors=authors)
         log.info("restore proposed", name=upload.name, size=upload.proposed)
 
-    def _branches(self, upload: _Upload, uuid: str) -> DirectoryChange | None:
+    def _branch_change(self, upload: _Upload, uuid: str) -> DirectoryChange | None:
         """The change of the database's branches, if a restore makes any. Raises ``GraphError``."""
         database = upload.database
         asked = upload.asked
         if not (asked.branches or upload.discardable):
             database.check_without_branches("be restored")
             return None
-        if not _is_lost(database) and database.head.changes.following:
+        if not _is_unreadable(database) and database.head.changes.following:
             raise _refused("A standby cannot have branches", codes.REQUEST_INVALID)
         parent = structs.replace(database.record, uuid=uuid or database.record.uuid)
         directory = self._databases.directory
-        most = self._settings.databases_max
+        databases_max = self._settings.databases_max
         unwritten = {
             one.record.number
             for one, index in upload.discardable.items()
-            if self._progress.unchanged_since(one) == index and not self._is_pending(one)
+            if self._progress.unchanged_since(one) == index and not self._has_uncommitted_write(one)
         }
-        return decide_branches(asked.branches, parent, directory, most, unwritten)
+        return decide_branches(asked.branches, parent, directory, databases_max, unwritten)
 
-    def _is_pending(self, database: ServerDatabase) -> bool:
+    def _has_uncommitted_write(self, database: ServerDatabase) -> bool:
         return any(database in proposal.views for proposal in self._progress.pending)
 
     def _cancel(self, context: RequestContext, upload: _Upload) -> None:
         self._upload = None
-        self._drop(upload.name)
+        self._propose_drop(upload.name)
         self._responder.reply(context, context.reply())
 
     # ----------------------------------------------------------------- helpers
@@ -403,7 +407,7 @@ class Restorer:
         body = _PACKER.pack([list(row), [list(row.values())]])
         self._responder.reply(context, context.reply(body=body))
 
-    def _drop(self, name: str) -> None:
+    def _propose_drop(self, name: str) -> None:
         self._writer.propose(log_commands.encode(RestoreDropped(name)))
 
 
@@ -424,7 +428,7 @@ def _check_target(database: ServerDatabase, asked: BeginRestore) -> None:
         raise database.unavailable()
     database.check_not_moving()
     database.check_not_read_only()
-    if asked.replace and _is_lost(database):
+    if asked.replace and _is_unreadable(database):
         return
     root = database.head
     if asked.follows and not root.changes.following:
@@ -467,13 +471,13 @@ def _stops_ttl(upload: _Upload, restored: Root) -> bool:
         return False
     if upload.asked.ttl is not None:
         return not upload.asked.ttl
-    present = None if _is_lost(upload.database) else upload.database.head
+    present = None if _is_unreadable(upload.database) else upload.database.head
     if present is None or not present.next_node_id or present.database != restored.database:
         return False
     return ttl.is_running(restored.schema) and ttl.schedule_of(present.schema) is None
 
 
-def _is_lost(database: ServerDatabase) -> bool:
+def _is_unreadable(database: ServerDatabase) -> bool:
     """Whether a database's graph cannot be opened, because it is damaged."""
     try:
         database.view()

@@ -102,9 +102,9 @@ class SnapshotFetch:
     def sweep(self, leader: int, now: float) -> None:
         """Request the next chunk if that is due. ``leader`` is another server, or 0."""
         if leader and not self.name and now - self._heard_at >= RETRY_SECONDS:
-            self._ask(leader, now)
+            self._ask_for_one(leader, now)
 
-    def _ask(self, leader: int, now: float) -> None:
+    def _ask_for_one(self, leader: int, now: float) -> None:
         """Request one chunk at the present offset, or at offset 0 from a new leader."""
         if leader != self._sender:
             self._sender = leader
@@ -121,11 +121,11 @@ class SnapshotFetch:
                 SendAuxiliary(leader, SnapshotPieceWanted(self._at_least, *self._mark, offset))
             )
 
-    def _go_on(self, chunk: SnapshotPiece, leader: int, now: float) -> None:
+    def _ask_for_next(self, chunk: SnapshotPiece, leader: int, now: float) -> None:
         """Request the next chunks, once those that were requested have come or are of no use."""
         self._heard_at, size = now, len(chunk.data)
         if self.offset != chunk.offset + size or not chunk.offset:
-            self._ask(leader, now)
+            self._ask_for_one(leader, now)
         elif self.offset >= self._asked_until:
             self._pace.note(now - self._asked_at)
             end = min(self.offset + self._pace.scale * size, chunk.total)
@@ -147,7 +147,7 @@ class SnapshotFetch:
         incoming.take(chunk.offset, chunk.data)
         self.offset = min(incoming.wanted, chunk.total)
         if self.offset < chunk.total:
-            self._go_on(chunk, leader, now)
+            self._ask_for_next(chunk, leader, now)
             return
         try:
             self.name = self._snapshots.finish_incoming(incoming, self._directory)

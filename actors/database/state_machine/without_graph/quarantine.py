@@ -68,12 +68,12 @@ class DivergenceRecord(Struct, frozen=True):
 
 def open_case(disk: Disk, divergence: Divergence, time: str) -> None:
     """Record on disk that this server's state is wrong. ``time`` is formatted as in file names."""
-    cases = _read(disk)
+    cases = _read_cases(disk)
     if cases and not cases[-1].closed:
         return
     folder = f"diverged-{time}" if len(cases) < CASES_KEPT else _LATEST
     case = DivergenceRecord(time, divergence.found, divergence.since, folder)
-    _write(disk, [*cases[:CASES_KEPT], case])
+    _write_cases(disk, [*cases[:CASES_KEPT], case])
 
 
 def resume(disk: Disk, snapshots: SnapshotStore) -> DivergenceRecord | None:
@@ -82,7 +82,7 @@ def resume(disk: Disk, snapshots: SnapshotStore) -> DivergenceRecord | None:
     Raises:
         DirectoryRefused: the files cannot be used.
     """
-    cases = _read(disk)
+    cases = _read_cases(disk)
     if not cases or cases[-1].closed:
         return None
     case = cases[-1]
@@ -94,22 +94,22 @@ def resume(disk: Disk, snapshots: SnapshotStore) -> DivergenceRecord | None:
                 for name in disk.names(case.folder):
                     disk.remove(f"{case.folder}/{name}")
             case = with_base(case, snapshots)
-            _write(disk, [*cases[:-1], case])
+            _write_cases(disk, [*cases[:-1], case])
         snapshots.set_aside(case.folder)
         case = replace(case, aside=True)
-        _write(disk, [*cases[:-1], case])
+        _write_cases(disk, [*cases[:-1], case])
     if case.image:
         disk.make_directory(_RESCUE)
         if case.image in disk.names(_RESCUE):
             disk.rename(f"{_RESCUE}/{case.image}", f"{snapshots.directory}/{case.image}")
-        _write(disk, [*cases[:-1], replace(case, closed=True)])
+        _write_cases(disk, [*cases[:-1], replace(case, closed=True)])
         return None
     return case
 
 
 def is_open_case(disk: Disk) -> bool:
     """Whether the server of this data directory must start in quarantine."""
-    cases = _read(disk)
+    cases = _read_cases(disk)
     return bool(cases) and not cases[-1].closed
 
 
@@ -124,7 +124,7 @@ def with_base(case: DivergenceRecord, snapshots: SnapshotStore) -> DivergenceRec
     )
 
 
-def _read(disk: Disk) -> list[DivergenceRecord]:
+def _read_cases(disk: Disk) -> list[DivergenceRecord]:
     try:
         text = disk.read(_FILE)
     except FileNotFoundError:
@@ -138,14 +138,14 @@ def _read(disk: Disk) -> list[DivergenceRecord]:
         raise DirectoryRefused(f"{_FILE} cannot be read ({error}). " + DAMAGED) from error
 
 
-def _write(disk: Disk, cases: Sequence[DivergenceRecord]) -> None:
+def _write_cases(disk: Disk, cases: Sequence[DivergenceRecord]) -> None:
     fields = {"format": FORMAT_VERSION, "cases": [asdict(case) for case in cases]}
     disk.replace(_FILE, (json.dumps(fields, indent=2) + "\n").encode())
 
 
 def repetition_text(disk: Disk) -> str:
     """A warning about a server that has diverged again and again, or ""."""
-    cases = _read(disk)
+    cases = _read_cases(disk)
     if len(cases) <= CASES_KEPT:
         return ""
     return (
@@ -199,9 +199,9 @@ class QuarantinedMachine(LogOnlyMachine):
 
     def _close(self, image: str) -> NoReturn:
         """Record the new state and restart. ``image`` is empty if Raft has installed a snapshot."""
-        cases = _read(self._disk)
+        cases = _read_cases(self._disk)
         case = replace(self._case, image=image, closed=not image)
-        _write(self._disk, [*cases[:-1], case])
+        _write_cases(self._disk, [*cases[:-1], case])
         seconds = round(self._clock() - self._begun, 3)
         raise Restart(
             "the quarantined server has replaced its data with another server's, which took "

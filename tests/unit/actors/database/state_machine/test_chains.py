@@ -107,10 +107,10 @@ def outcomes(schema, batches):
 @pytest.mark.slow
 @pytest.mark.parametrize("schema", [_SCHEMA, (*_SCHEMA, _REQUIRED)], ids=["plain", "required"])
 def test_a_chain_equals_its_statements_one_by_one(monkeypatch, schema):
-    lengths, chain, rng = [], intake.Intake._chain, Random(2)
+    lengths, chain, rng = [], intake.Intake._run_as_chain, Random(2)
     monkeypatch.setattr(Engine, "code_generation", ALWAYS)
     monkeypatch.setattr(
-        intake.Intake, "_chain", lambda *a: lengths.append(chain(*a)) or lengths[-1]
+        intake.Intake, "_run_as_chain", lambda *a: lengths.append(chain(*a)) or lengths[-1]
     )
     batches = [_NEEDY, *([text] * 3 for text in _WRITES)]
     batches += [rng.choices(_WRITES + _NEEDY, k=6) for _ in range(15)]
@@ -131,7 +131,7 @@ def test_a_chain_of_restricted_users_shows_none_of_them_another_ones_hidden_writ
         restrictions_of(everything | privileges("SET PROPERTY", labels=["x"], denied=True)),
         None,
     )
-    chains, chain, context_of = [], intake.Intake._chain, Executor.context_of
+    chains, chain, context_of = [], intake.Intake._run_as_chain, Executor.context_of
 
     def user_of(request):
         """The user changes after nine requests, and so also within a batch."""
@@ -156,7 +156,7 @@ def test_a_chain_of_restricted_users_shows_none_of_them_another_ones_hidden_writ
     count = sum(map(len, batches))
     monkeypatch.setattr(Engine, "code_generation", ALWAYS)
     monkeypatch.setattr(Executor, "context_of", restricted_context)
-    monkeypatch.setattr(intake.Intake, "_chain", noted_chain)
+    monkeypatch.setattr(intake.Intake, "_run_as_chain", noted_chain)
     chained = outcomes(_SCHEMA, batches)
     assert {user for length, user in chains if length > 1} == set(users)
     monkeypatch.setattr(intake, "CHAINED_MAX", 1)

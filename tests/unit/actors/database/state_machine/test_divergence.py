@@ -493,7 +493,7 @@ def test_roots_that_wait_are_overtaken_by_newer_ones() -> None:
         bench.watch.asked(index, Root.empty())
     assert len(bench.tasks) == 1
     bench.tasks.pop()()
-    assert set(bench.watch._found) == {30}
+    assert set(bench.watch._own_digests) == {30}
 
 
 def test_after_a_snapshot_nothing_found_before_counts() -> None:

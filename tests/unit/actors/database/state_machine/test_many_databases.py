@@ -350,7 +350,7 @@ def uploaded_into_two(bench: Bench) -> Request:
 
 def test_a_command_waits_for_a_restore_that_changes_the_directory(bench, monkeypatch):
     end, create = uploaded_into_two(bench), bench.changing(c.CreateDatabase("three"))
-    monkeypatch.setattr(restorer, "_is_lost", lambda _: True)
+    monkeypatch.setattr(restorer, "_is_unreadable", lambda _: True)
     machine = bench.leader.machine
     loads = bench.leader.for_readers = []
     bench.submit(end)

@@ -549,7 +549,7 @@ def test_a_small_run_does_not_wait_behind_a_long_run_of_its_statement() -> None:
     bench = Bench()
     query = "UNWIND range(1, {}) AS i CREATE (:Row {{i: i}})"
     long = bench.write(query.format(limits.LONG_WRITE_ROWS_MIN + 1))
-    bench.long_writes._remember(bench.long_writes.writes[0].context, 60.0)
+    bench.long_writes._record_duration(bench.long_writes.writes[0].context, 60.0)
     bench.machines.now += 1
     assert bench.status(bench.write(query.format(1))) is Status.DONE
     assert bench.status(long) is None

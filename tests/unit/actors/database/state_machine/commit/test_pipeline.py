@@ -28,7 +28,7 @@ from tests.unit.actors.database.state_machine.test_many_databases import code, v
 pytestmark = pytest.mark.extended(needs="generated cases")
 
 # The steps that every write passes. Nothing may fail once its keys are published.
-STEPS = [("_prepare", False), ("_prepare", True), ("_publish_keys", False)]
+STEPS = [("_encode_and_apply", False), ("_encode_and_apply", True), ("_publish_keys", False)]
 WRITE = "MATCH (h:Hub) SET h.n = h.n + 1 CREATE (h)-[:R]->(:Victim {id: h.n, text: 'victim'})"
 
 
