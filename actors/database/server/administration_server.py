@@ -217,7 +217,7 @@ class Administrator:
         """
         self._now = now
         if isinstance(event, AdminRequest):
-            self._ask(event)
+            self._accept_statement(event)
         elif isinstance(event, PeerDown):
             if event.peer in self.met:
                 self.met[event.peer].alive = False
@@ -255,7 +255,7 @@ class Administrator:
 
     # ----------------------------------------------------------------- requests
 
-    def _ask(self, event: AdminRequest) -> None:
+    def _accept_statement(self, event: AdminRequest) -> None:
         """Accept a client's statement if this server leads, and start on it."""
         request = event.request
         if self._core.role is not Role.LEADER or request.term != self._core.term:
@@ -276,42 +276,44 @@ class Administrator:
         seconds = START_PATIENCE_SECONDS if adds else PATIENCE_SECONDS
         patience = min(event.deadline, self._now + seconds)
         pending = _Pending(event.gateway, request, statement, patience, event.deadline)
-        self._try(pending)
+        self._propose_or_wait(pending)
 
-    def _try(self, pending: _Pending) -> None:
+    def _propose_or_wait(self, pending: _Pending) -> None:
         """Pass a pending statement to the Raft core, or let it wait if that is not possible yet."""
         statement = pending.statement
         if isinstance(statement, c.ShowServers):
-            self._core.step(ReadIndex(self._keep(pending)))
+            self._core.step(ReadIndex(self._store_pending(pending)))
             return
         # An earlier leader may have made the change already (see the module's docstring).
         if pending.request.repeated:
             if not self._is_settled():
-                self._wait(pending, RefusalReason.NOT_READY)
+                self._keep_for_retry(pending, RefusalReason.NOT_READY)
                 return
             if self._is_in_effect(statement):
-                self._done(pending)
+                self._answer_success(pending)
                 return
         if isinstance(statement, c.TransferTo):
             self._transfer(pending, statement.server_id)
             return
-        change = self._change(statement, any_id=pending.request.any_id)
+        change = self._membership_change(statement, any_id=pending.request.any_id)
         if change is None:  # the server to be added is not ready yet
-            self._wait(pending, None)
+            self._keep_for_retry(pending, None)
             return
         pending.proposed = True
-        self._core.step(ChangeMembership(self._keep(pending), change))
+        self._core.step(ChangeMembership(self._store_pending(pending), change))
 
     def _transfer(self, pending: _Pending, target: int) -> None:
         """Hand the leadership to ``target``, or with 0 to any server, as an operator's choice."""
         self.health.record_choice(target)
         if target == self._core.server_id:
-            self._done(pending)
+            self._answer_success(pending)
             return
         pending.proposed = True
-        self._core.step(TransferLeadership(self._keep(pending), target))
+        self._core.step(TransferLeadership(self._store_pending(pending), target))
 
-    def _change(self, statement: c.ServerAction, *, any_id: bool) -> MembershipChange | None:
+    def _membership_change(
+        self, statement: c.ServerAction, *, any_id: bool
+    ) -> MembershipChange | None:
         """The membership change for a statement; None while the new server has not appeared."""
         match statement:
             case c.AddServer(server_id, address, learner, witness):
@@ -397,7 +399,7 @@ class Administrator:
         elif reason is RefusalReason.OVERLOADED:
             self._answer(pending.gateway, pending.request, Status.OVERLOADED)
         elif reason in _WAIT:
-            self._wait(pending, reason)
+            self._keep_for_retry(pending, reason)
         else:
             self._refuse(pending, reason)
 
@@ -405,7 +407,7 @@ class Administrator:
     def read_ready(self, token: int) -> None:
         """Answer a statement that waited for a majority to confirm the leadership."""
         if (pending := self._pending.pop(token, None)) is not None:
-            self._done(pending)
+            self._answer_success(pending)
 
     # ----------------------------------------------------------------- time
 
@@ -425,7 +427,7 @@ class Administrator:
             self._advance(token, pending)
         self.health.turn(round(now * 1000), self.met)
         if self._core.role is Role.LEADER:
-            self._record_places()
+            self._correct_addresses()
             self._record_learners()
         else:
             self.wanted.clear()
@@ -444,7 +446,7 @@ class Administrator:
         elif pending.index:
             if self._is_committed(pending):
                 del self._pending[token]
-                self._done(pending)
+                self._answer_success(pending)
         elif not leads:
             if not pending.proposed:
                 del self._pending[token]
@@ -455,7 +457,7 @@ class Administrator:
                 self._refuse(pending, pending.reason)
             elif self._now >= pending.retry_at:
                 del self._pending[token]
-                self._try(pending)
+                self._propose_or_wait(pending)
         if self._now >= pending.deadline:  # its gateway does not wait for it any more
             self._pending.pop(token, None)
 
@@ -467,7 +469,7 @@ class Administrator:
         assert isinstance(pending.statement, c.TransferTo)
         wanted = pending.statement.server_id
         if wanted in (0, leader):
-            self._done(pending)
+            self._answer_success(pending)
         else:
             self._fail(
                 pending.gateway,
@@ -486,7 +488,7 @@ class Administrator:
 
     # ----------------------------------------------------------------- recording members
 
-    def _record_places(self) -> None:
+    def _correct_addresses(self) -> None:
         """Propose to correct a member's recorded address, or else to admit a replacement."""
         if self._now < self._next_proposal_at or self._own_proposals or not self._is_settled():
             return
@@ -550,7 +552,7 @@ class Administrator:
         """Log a new membership, and check its members' addresses again."""
         self._own_proposals.clear()
         self._next_proposal_at = 0.0
-        log.info("membership", members=_described(membership))
+        log.info("membership", members=_members_for_log(membership))
 
     def _record_learners(self) -> None:
         """Note the learners that have reached the commit index, and so may answer reads."""
@@ -584,7 +586,7 @@ class Administrator:
 
     # ----------------------------------------------------------------- answers
 
-    def _keep(self, pending: _Pending) -> int:
+    def _store_pending(self, pending: _Pending) -> int:
         """Store a statement as pending under a new token, and return that token."""
         token = self._new_token()
         self._pending[token] = pending
@@ -594,13 +596,13 @@ class Administrator:
         self._next_token += 1
         return self._next_token
 
-    def _wait(self, pending: _Pending, reason: RefusalReason | None) -> None:
+    def _keep_for_retry(self, pending: _Pending, reason: RefusalReason | None) -> None:
         """Keep a statement for a retry. ``reason`` is None while its new server is not ready."""
         pending.reason = reason
         pending.retry_at = self._now + RETRY_SECONDS
-        self._keep(pending)
+        self._store_pending(pending)
 
-    def _done(self, pending: _Pending) -> None:
+    def _answer_success(self, pending: _Pending) -> None:
         """Answer a statement that has succeeded: with the table of servers, or with a sentence."""
         statement = pending.statement
         if isinstance(statement, c.ShowServers):
@@ -677,7 +679,7 @@ def _result_text(statement: c.ServerAction, leader: int) -> str:
             return f"server {leader} leads"
 
 
-def _described(membership: Membership) -> Mapping[str, str]:
+def _members_for_log(membership: Membership) -> Mapping[str, str]:
     return {
         str(m.server_id): f"{'WITNESS' if m.witness else m.role.name} {m.address}"
         for m in membership.members

@@ -77,12 +77,13 @@ def server_rows(
     rows: list[list[Any]] = []
     for member in membership.members:
         peer = met.get(member.server_id, PeerRecord())
-        # The columns for health, match index, lag and silence, as ``_follower`` returns them.
+        # The columns for health, match index, lag and silence, as ``_follower_columns`` returns
+        # them.
         if member.server_id == core.server_id:
             health_columns: list[Any] = ["up", status.last_index, 0, 0]
         else:
             its_progress = progress.get(member.server_id)
-            health_columns = _follower(its_progress, status.last_index, silent_ms, now_ms)
+            health_columns = _follower_columns(its_progress, status.last_index, silent_ms, now_ms)
         address = ServerLocation.of(member.address).address or peer.place.address
         texts = _member_notes(member, progress.get(member.server_id))
         if member.witness and member.server_id == core.server_id:
@@ -115,7 +116,7 @@ def server_rows(
         )
     for server_id, peer in sorted(met.items()):
         if membership.get(server_id) is None and peer.alive:
-            rows.append(_outsider(server_id, peer, membership.last_used_id))
+            rows.append(_non_member_row(server_id, peer, membership.last_used_id))
     # So far the note column holds a list. Join it, and add the columns that only YIELD shows.
     for row in rows:
         notes = row[_NOTE_COLUMN]
@@ -165,7 +166,7 @@ def _role(member: MemberEntry, core: RaftCore) -> str:
     return "leader" if member.server_id == core.server_id else "follower"
 
 
-def _follower(
+def _follower_columns(
     progress: ProgressStatus | None, last_index: int, silent_ms: int, now_ms: int
 ) -> list[Any]:
     """A follower's values in SHOW SERVERS: health, match index, lag, and silence in ms."""
@@ -188,7 +189,7 @@ def _member_notes(member: MemberEntry, progress: ProgressStatus | None) -> list[
     return notes
 
 
-def _outsider(server_id: int, known: PeerRecord, last_used_id: int) -> list[Any]:
+def _non_member_row(server_id: int, known: PeerRecord, last_used_id: int) -> list[Any]:
     """The row of a running server that is no member: it was removed, or waits to be added."""
     if server_id <= last_used_id:
         role = "removed"
@@ -220,7 +221,7 @@ def refusal_text(
     A ``reason`` of None means that the server to be added did not start in time.
     """
     code = codes.DATABASE_UNAVAILABLE if reason in _PASSING else codes.STATEMENT_ARGUMENT_ERROR
-    texts = [_refusal(statement, reason, core, met)]
+    texts = [_refusal_message(statement, reason, core, met)]
     if reason in _PASSING:
         texts += [
             f"Server {server}: {one.text}." for server, one in decision.items() if one.is_hung
@@ -238,7 +239,7 @@ _PASSING = (
 )
 
 
-def _refusal(
+def _refusal_message(
     statement: c.ServerAction,
     reason: RefusalReason | None,
     core: RaftCore,
@@ -247,7 +248,7 @@ def _refusal(
     server_id = 0 if isinstance(statement, c.ShowServers) else statement.server_id
     match reason:
         case None:
-            return _not_running(statement, met)
+            return _not_running_text(statement, met)
         case RefusalReason.CHANGE_IN_PROGRESS:
             return (
                 "Another change of the membership is still in progress, and only one can be made "
@@ -259,9 +260,9 @@ def _refusal(
         case RefusalReason.TRANSFERRING:
             return "The leadership is being transferred. Try again."
         case RefusalReason.ID_USED:
-            return _id_used(server_id, core)
+            return _id_used_text(server_id, core)
         case RefusalReason.UNKNOWN_MEMBER:
-            return _unknown(statement, core)
+            return _unknown_server_text(statement, core)
         case RefusalReason.LAST_VOTER:
             return (
                 f"Server {server_id} is the only voting server. Add another one first, and wait "
@@ -273,16 +274,16 @@ def _refusal(
                 "SERVER."
             )
         case RefusalReason.NOT_CAUGHT_UP:
-            return _behind(statement, server_id)
+            return _too_far_behind_text(statement, server_id)
         case RefusalReason.NO_MAJORITY:
-            return _no_majority(statement, server_id)
+            return _no_majority_text(statement, server_id)
         case RefusalReason.WITNESS:
-            return _witness(statement, server_id, core)
+            return _witness_text(statement, server_id, core)
         case _:
-            return _impossible(statement, server_id, core)
+            return _wrong_role_text(statement, server_id, core)
 
 
-def _not_running(statement: c.ServerAction, met: Mapping[int, PeerRecord]) -> str:
+def _not_running_text(statement: c.ServerAction, met: Mapping[int, PeerRecord]) -> str:
     assert isinstance(statement, c.AddServer | c.ReplaceServer)
     server_id = statement.server_id
     address = statement.address
@@ -295,7 +296,7 @@ def _not_running(statement: c.ServerAction, met: Mapping[int, PeerRecord]) -> st
     )
 
 
-def _id_used(server_id: int, core: RaftCore) -> str:
+def _id_used_text(server_id: int, core: RaftCore) -> str:
     membership = core.membership
     free = membership.last_used_id + 1
     if membership.get(server_id) is not None:
@@ -309,7 +310,7 @@ def _id_used(server_id: int, core: RaftCore) -> str:
     )
 
 
-def _unknown(statement: c.ServerAction, core: RaftCore) -> str:
+def _unknown_server_text(statement: c.ServerAction, core: RaftCore) -> str:
     server_id = statement.old_id if isinstance(statement, c.ReplaceServer) else 0
     server_id = server_id or (0 if isinstance(statement, c.ShowServers) else statement.server_id)
     if core.membership.get(server_id) is not None:  # a non-voting member was asked to lead
@@ -319,7 +320,7 @@ def _unknown(statement: c.ServerAction, core: RaftCore) -> str:
     return f"Server {server_id} {verb} a member of the cluster; its members are {member_ids}."
 
 
-def _behind(statement: c.ServerAction, server_id: int) -> str:
+def _too_far_behind_text(statement: c.ServerAction, server_id: int) -> str:
     if not server_id:
         return "No other voting server is up and has the whole log. SHOW SERVERS shows them."
     what = "vote" if isinstance(statement, c.PromoteServer) else "lead"
@@ -329,7 +330,7 @@ def _behind(statement: c.ServerAction, server_id: int) -> str:
     )
 
 
-def _no_majority(statement: c.ServerAction, server_id: int) -> str:
+def _no_majority_text(statement: c.ServerAction, server_id: int) -> str:
     return (
         f"Without server {server_id}, too few of the other voting servers are up, and nothing "
         "could be committed. Bring them back or add servers first (SHOW SERVERS shows them)."
@@ -338,7 +339,7 @@ def _no_majority(statement: c.ServerAction, server_id: int) -> str:
     )
 
 
-def _witness(statement: c.ServerAction, server_id: int, core: RaftCore) -> str:
+def _witness_text(statement: c.ServerAction, server_id: int, core: RaftCore) -> str:
     if isinstance(statement, c.DemoteServer):
         return f"Server {server_id} is a witness, which only votes. Remove it, or replace it."
     if not isinstance(statement, c.AddServer | c.ReplaceServer):
@@ -350,7 +351,7 @@ def _witness(statement: c.ServerAction, server_id: int, core: RaftCore) -> str:
     )
 
 
-def _impossible(statement: c.ServerAction, server_id: int, core: RaftCore) -> str:
+def _wrong_role_text(statement: c.ServerAction, server_id: int, core: RaftCore) -> str:
     member = core.membership.get(server_id)
     role = member.role.name.lower() if member is not None else "not a member"
     return f"Server {server_id} is {role}, so {str(statement)!r} does not apply."

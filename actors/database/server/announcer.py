@@ -70,21 +70,25 @@ class Announcer:
         id_and_incarnation = self._server_id, self._sender.incarnation
         if core.leader:
             self._rollbacks.has_had_leader = True
-        if self._tell(
+        if self._announce_if_changed(
             self._links.announce, *id_and_incarnation, core.term, core.leader, int(core.role)
         ):
             self._log_leader()
-            self._tell_connected()
+            self._report_connections()
         if core.role is Role.LEADER:
-            self._tell(self._environment.tell_readers, core.term, self._administrator.readers)
-            self._tell(self._environment.tell_health, self._health.announcement)
+            self._announce_if_changed(
+                self._environment.tell_readers, core.term, self._administrator.readers
+            )
+            self._announce_if_changed(self._environment.tell_health, self._health.announcement)
             # This runs once per sweep, and at once after a change of membership. A new member must
             # know how much this server has stored: if this server's disk were rolled back to before
             # the change, it might form a majority by itself.
             if self._unheard_due or core.membership is not self._membership:
                 self._unheard_due = False
                 self._membership = core.membership
-                self._tell(self._environment.tell_unheard, core.term, self._administrator.unheard)
+                self._announce_if_changed(
+                    self._environment.tell_unheard, core.term, self._administrator.unheard
+                )
                 self._observe_members()
         elif core.removed:
             self._environment.removed()
@@ -98,7 +102,7 @@ class Announcer:
     def sweep(self) -> None:
         """Tell the leader whom this server reaches, and have silent members looked for again."""
         self._unheard_due = True
-        self._tell_connected()
+        self._report_connections()
 
     def _observe_members(self) -> None:
         """As the leader, record how far each member has stored the committed log."""
@@ -107,7 +111,7 @@ class Announcer:
         stored[self._server_id] = status.persisted_index
         durable = {server: min(index, status.commit_index) for server, index in stored.items()}
         last_seen = self._rollbacks.observe(durable)
-        self._tell(self._send_last_seen, last_seen)
+        self._announce_if_changed(self._send_last_seen, last_seen)
         behind = {peer for peer, index in durable.items() if index < status.commit_index}
         self._send_history(last_seen, behind)
 
@@ -125,14 +129,14 @@ class Announcer:
             if seen.server_id != self._server_id:
                 self._send(seen.server_id, LastSeenRecords(last_seen))
 
-    def _tell_connected(self) -> None:
+    def _report_connections(self) -> None:
         """Report to the leader which peers this server reaches, and its unapplied entries."""
         leader = self._core.leader
         if leader not in (0, self._server_id):
             unapplied = self._core.commit_index - self._core.applied_index
             self._send(leader, Connected(self._links.connected(), unapplied))
 
-    def _tell(self, tell: Callable[..., None], *arguments: Any) -> bool:
+    def _announce_if_changed(self, tell: Callable[..., None], *arguments: Any) -> bool:
         """Announce a value if it has changed, and return whether it has."""
         told = self._told  # ``announce_again`` may replace it meanwhile
         if is_new := told.get(tell) != arguments:

@@ -186,7 +186,7 @@ class Assembly:
             admit=lambda size: self.machine.room.check_growth(size),
             shrink_readers=lambda size: self.fleet.shrink(size),
         )
-        self._share_machine()
+        self._divide_machine_memory()
         watch = DigestWatch(
             settings.server_id,
             run=environment.run_reads,
@@ -297,7 +297,7 @@ class Assembly:
             self._reachable_members,
         )
 
-    def _share_machine(self) -> int:
+    def _divide_machine_memory(self) -> int:
         """Set the default memory limit, and return how many servers share the machine."""
         servers = servers_on_host(
             self.core.membership,
@@ -349,8 +349,8 @@ class Assembly:
             dismiss=self._environment.dismiss,
             become=self._become,
             on_morsel_message=self.relay.deliver,
-            on_evidence=self._hear_evidence,
-            on_membership=self._share_machine,
+            on_evidence=self._check_rollback_evidence,
+            on_membership=self._divide_machine_memory,
             post=self.fleet.post,
         )
         self.announcer = Announcer(
@@ -396,7 +396,7 @@ class Assembly:
             evidence = *evidence, self.rollbacks.own_last_seen()
         return encode_auxiliary(LastSeenRecords(evidence))
 
-    def _hear_evidence(self, message: LastSeenRecords | History) -> None:
+    def _check_rollback_evidence(self, message: LastSeenRecords | History) -> None:
         """Check a peer's evidence that this server's directory was rolled back or has forked."""
         core = self.core
         if core.leader:
@@ -471,7 +471,7 @@ class Assembly:
         if self.server.advance(events, now_ms):
             own = self.core.membership.get(self.settings.server_id)
             if own is not None and own.witness != self.is_witness:
-                self._switch(own.witness)
+                self._restart_as_kind(own.witness)
             self.announcer.announce()
         # Refuse the reads that wait behind a large log entry. Sweeps do that too, but this method
         # runs with every heartbeat, which is far more often.
@@ -482,9 +482,9 @@ class Assembly:
     def _become(self, witness: bool) -> None:
         """Become a witness or a full server, as the leader asks before it adds this server."""
         if self.core.membership.get(self.settings.server_id) is None and witness != self.is_witness:
-            self._switch(witness)
+            self._restart_as_kind(witness)
 
-    def _switch(self, witness: bool) -> None:
+    def _restart_as_kind(self, witness: bool) -> None:
         """Record in the directory whether this server is a witness, and restart it as such."""
         self.directory.set_witness(witness)
         kind = "a witness" if witness else "a server with a graph"
@@ -492,7 +492,7 @@ class Assembly:
 
     def sweep(self) -> None:
         """Do the periodic work: drop requests that waited too long, and report connections."""
-        self.fleet.sweep(self._share_machine())
+        self.fleet.sweep(self._divide_machine_memory())
         self.machine.reading.shed()
         self.reclaimer.sweep()
         self.morsels.helper.sweep()

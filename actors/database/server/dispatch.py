@@ -181,7 +181,7 @@ class Dispatcher:
                 # A stale server might lack writes made before the requested past moment.
                 request.staleness_ms_max = 0
 
-    def _bind_loosely(self, context: RequestContext) -> None:
+    def _bind_or_use_system(self, context: RequestContext) -> None:
         """Bind a request to its database, or leave it with ``system`` if that fails."""
         with suppress(GraphError):
             self._executor.bind(context)
@@ -217,7 +217,7 @@ class Dispatcher:
             return
         if context.bound_in == UNBOUND:
             self._read(context, self._begin_late)
-        elif request.autocommit and self._is_behind(context):
+        elif request.autocommit and self._would_delay_others(context):
             self._require_graph()
             self._executor.scheduler.run(self._begin_when_scheduled, context)
         elif (then := self._continuation_of(context)) is None:
@@ -225,7 +225,7 @@ class Dispatcher:
         else:
             self._read(context, then)
 
-    def _is_behind(self, context: RequestContext) -> bool:
+    def _would_delay_others(self, context: RequestContext) -> bool:
         """Whether preparing a statement here would make the requests of other tenants wait."""
         executor = self._executor
         seconds = executor.runtime.clock() - context.received
@@ -377,14 +377,16 @@ class Dispatcher:
         machine = self._machine
 
         def answer() -> None:
-            self._bind_loosely(context)
+            self._bind_or_use_system(context)
             self._responder.reply(
                 context, outcome_reply(machine.executor, machine.replica, context)
             )
 
         self._read(context, lambda *_: machine.host.submit(answer))
 
-    def _with_readers(self, context: RequestContext, answer: Callable[[list[Any]], Any]) -> None:
+    def _forward_to_readers(
+        self, context: RequestContext, answer: Callable[[list[Any]], Any]
+    ) -> None:
         """Forward a request to all readers, and reply with ``answer(values)``.
 
         ``values`` has each reader's result, or None for a reader that did not respond.
@@ -406,7 +408,7 @@ class Dispatcher:
             rows = chain(*filter(None, of_readers), server_rows)
             return list({row[ROW.index("transaction")]: row for row in rows}.values())
 
-        self._with_readers(context, answer)
+        self._forward_to_readers(context, answer)
 
     def _query_statistics(self, context: RequestContext) -> None:
         request, executor = context.request_as(requests.QueryStatistics), self._executor
@@ -417,7 +419,7 @@ class Dispatcher:
             may_see = partial(executor.guard.may, request, PrivilegeAction.SHOW_TRANSACTION)
             return executor.query_log.totals(executor.databases, may_see)
 
-        self._with_readers(context, answer)
+        self._forward_to_readers(context, answer)
 
     def _terminate(self, context: RequestContext) -> None:
         request = context.request_as(requests.Terminate)
@@ -432,7 +434,7 @@ class Dispatcher:
 
         def ask_readers() -> None:
             outcomes = {name: running_transactions.outcome(one) for name, one in terminated.items()}
-            self._with_readers(context, partial(answer, outcomes))
+            self._forward_to_readers(context, partial(answer, outcomes))
 
         self._machine.host.submit(ask_readers)
 
@@ -584,12 +586,12 @@ class Dispatcher:
         self._read(context, lambda *_: machine.host.submit(answer))
 
     def _show_language(self, context: RequestContext) -> Reply:
-        self._bind_loosely(context)
+        self._bind_or_use_system(context)
         record, default = context.database.record, self._executor.databases.directory.default
         return _packed(context, (default if record is SYSTEM else record).language)
 
     def _storage_info(self, context: RequestContext) -> Reply | None:
-        self._bind_loosely(context)
+        self._bind_or_use_system(context)
         context.request.database = context.database.name
         if self._fleet is None or not self._fleet.links:
             return self._inform(context.request)

@@ -8,6 +8,11 @@ uses no thread, clock or socket, so the simulator can run the same code.
 Only this module implements the contract of a ``Ready`` (``raft/ready.py``). State that must be
 persisted goes to the log first, and the messages that depend on it are held back until it is
 durable.
+
+A ``Ready`` is one batch of the core's output: entries to store, entries to apply, and messages to
+send. An *envelope* wraps the messages between two servers (``rpc/envelope.py``). An *auxiliary*
+message is one that is not part of Raft, such as a report of free disk space. A *token* is a number
+that pairs a proposal or a read with its answer.
 """
 
 from collections import deque
@@ -242,7 +247,7 @@ class RaftServer:
         self._now_ms = now_ms
         self._needs_administration = False
         for event in events:
-            self._take(event)
+            self._handle_event(event)
         self._drain()
         if self._needs_administration or administrator.follows_log:
             self._needs_administration = True
@@ -272,7 +277,7 @@ class RaftServer:
 
     # ----------------------------------------------------------------- events
 
-    def _take(self, event: Event) -> None:
+    def _handle_event(self, event: Event) -> None:
         """Handle one event. The frequent events of reads and writes are tested first."""
         if isinstance(event, FromPeer):
             self._from_peer(event.data)
@@ -286,9 +291,12 @@ class RaftServer:
             self.core.step(ReadIndex(event.token))
         else:
             self._needs_administration = True
-            self._take_other(event)
+            self._handle_rare_event(event)
 
-    def _take_other(self, event: _OtherEvent) -> None:
+    def _handle_rare_event(self, event: _OtherEvent) -> None:
+        """Handle an infrequent event: a timer tick, or one about snapshots, peers or
+        administration.
+        """
         if isinstance(event, SnapshotSaved):
             self.core.step(event)
             self._log.compact(event.keep_from)
@@ -348,6 +356,7 @@ class RaftServer:
             self._dismiss_if_removed(sender)
 
     def _on_auxiliary_message(self, sender: int, data: bytes) -> None:
+        """Decode a peer's message that is not part of Raft, and pass it to its component."""
         try:
             message = decode_auxiliary(data)
         except ValueError:
@@ -376,6 +385,7 @@ class RaftServer:
         self.core.step(ReadIndex(self._last_follower_token, witness=peer if is_same_term else 0))
 
     def _send_auxiliary(self, peer: int, message: AuxiliaryMessage) -> None:
+        """Send a peer a message that is not part of Raft."""
         if isinstance(message, FreshnessAsked):  # the term must be current at the time of sending
             message = replace(message, term=self.core.term & TERM_MASK)
         if traffic_of(message) is Traffic.BULK:
@@ -410,7 +420,7 @@ class RaftServer:
     def _persisted(self, event: Persisted) -> None:
         self._writes_under_way -= 1
         self.core.step(event)
-        self._release(event.sequence)
+        self._send_held_messages(event.sequence)
 
     # ----------------------------------------------------------------- effects
 
@@ -484,7 +494,7 @@ class RaftServer:
         ):
             # There is nothing to write, and no earlier write to wait for.
             self.core.step(Persisted(ready.sequence))
-            self._release(ready.sequence)
+            self._send_held_messages(ready.sequence)
             return
         self._writes_under_way += 1
         self._log.write(ready.sequence, ready.hard_state, ready.log_reset, ready.entries)
@@ -492,7 +502,7 @@ class RaftServer:
         for chunk in ready.snapshot_chunks:
             self._log.receive_chunk(chunk)
 
-    def _release(self, sequence: int) -> None:
+    def _send_held_messages(self, sequence: int) -> None:
         """Send the held messages whose ``Ready`` batches, up to ``sequence``, are now durable."""
         messages: list[PeerMessage] = []
         while self._held and self._held[0][0] <= sequence:

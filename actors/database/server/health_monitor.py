@@ -11,6 +11,8 @@ A *look* is one such health check. A *probe* is a small message whose reply meas
 server's *figures* are its measured latencies, and its *distance* is its round trip to a majority. A
 *choice* is an operator's transfer of the leadership. A *hung* server answers, but stores nothing or
 has a blocked network, and counts for no majority.
+
+The entry point is ``HealthMonitor.turn``, which performs a look when one is due.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -136,7 +138,7 @@ class HealthMonitor:
         elif (peer := self._peers.get(sender)) is not None:
             peer.figures = message.figures
             peer.heard_ms = now_ms
-            self._learn(message.choice)
+            self._adopt_choice(message.choice)
             self._heard_by_others.update(message.figures.heard)
             # A negative value marks the receipt for a bulk message, and is no time.
             if message.sent_ms < 0:
@@ -172,11 +174,11 @@ class HealthMonitor:
         """Record an operator's request to hand over to ``server``, or with 0 to any server."""
         stays = server == self._core.server_id
         # The chosen server leads in this term if it is this one, and otherwise in the next.
-        self._learn(Choice(self._choice.number + 1, self._core.term + (not stays), server))
+        self._adopt_choice(Choice(self._choice.number + 1, self._core.term + (not stays), server))
         if stays:
             self._first_distance_ms = self._latest_distance_ms()
 
-    def _learn(self, choice: Choice) -> None:
+    def _adopt_choice(self, choice: Choice) -> None:
         """Adopt an operator's choice of a leader, if it is newer than the known one."""
         if choice <= self._choice:
             return
@@ -220,18 +222,18 @@ class HealthMonitor:
         before = self.problems
         self.problems = self._judge(now_ms)
         if not led_term:
-            self.distance_ms = self._distance_ms(core.server_id, self._working(None))
-            self._tell_core(())
+            self.distance_ms = self._distance_ms(core.server_id, self._working_voters(None))
+            self._report_fitness(())
             return
         # Only the leader ranks successors, announces the result, and may hand over.
         answering = {core.server_id} | {p.peer for p in status.progress if self._is_up(p, now_ms)}
-        situation = self._situation(status, met, self._working(answering), now_ms)
+        situation = self._situation(status, met, self._working_voters(answering), now_ms)
         self.distance_ms = situation.leader.distance_ms
-        self._tell_core(tuple(candidate.server for candidate in ranking(situation)))
+        self._report_fitness(tuple(candidate.server for candidate in ranking(situation)))
         self._log_changes(before, answering)
         self._update_announcement(answering)
         if not status.transferring_to:
-            self._move(situation, answering, now_ms)
+            self._move_leadership(situation, answering, now_ms)
 
     def _judge(self, now_ms: int) -> dict[int, HealthProblem]:
         """Return the current problems, and keep those of members that have only just recovered."""
@@ -300,17 +302,19 @@ class HealthMonitor:
         earlier = self._positions
         self._positions = {}
         waits_ms = {}
-        for seen in status.progress:
+        for progress in status.progress:
             # A snapshot may take long to write and to load, and has a note of its own in SHOW
             # SERVERS.
-            is_waited_for = seen.state is not ProgressState.SNAPSHOT and self._is_up(seen, now_ms)
-            is_waited_for = is_waited_for and not self._is_overdue(seen.peer)
-            if is_waited_for and seen.match_index < status.last_index:
-                position, since_ms = earlier.get(seen.peer, (None, awake_ms))
-                since_ms = since_ms if position == seen.match_index else awake_ms
-                self._positions[seen.peer] = seen.match_index, since_ms
-                sending_ms = min(seen.inflight_bytes, ENTRY_BYTES_MAX) / BAD_LINK_BYTES_PER_MS
-                waits_ms[seen.peer] = max(awake_ms - since_ms - sending_ms, 0.0)
+            is_waited_for = progress.state is not ProgressState.SNAPSHOT and self._is_up(
+                progress, now_ms
+            )
+            is_waited_for = is_waited_for and not self._is_overdue(progress.peer)
+            if is_waited_for and progress.match_index < status.last_index:
+                position, since_ms = earlier.get(progress.peer, (None, awake_ms))
+                since_ms = since_ms if position == progress.match_index else awake_ms
+                self._positions[progress.peer] = progress.match_index, since_ms
+                sending_ms = min(progress.inflight_bytes, ENTRY_BYTES_MAX) / BAD_LINK_BYTES_PER_MS
+                waits_ms[progress.peer] = max(awake_ms - since_ms - sending_ms, 0.0)
         return waits_ms
 
     def _is_overdue(self, server: int) -> bool:
@@ -322,16 +326,16 @@ class HealthMonitor:
         own = self.problems.get(self._core.server_id)
         return str(own.cause) if own else ""
 
-    def _is_up(self, seen: ProgressStatus, now_ms: int) -> bool:
-        return now_ms - seen.heard_ms <= self.settings.silent_ms
+    def _is_up(self, progress: ProgressStatus, now_ms: int) -> bool:
+        return now_ms - progress.heard_ms <= self.settings.silent_ms
 
-    def _hung(self) -> frozenset[int]:
+    def _hung_servers(self) -> frozenset[int]:
         return frozenset(server for server, problem in self.problems.items() if problem.is_hung)
 
-    def _working(self, answering: set[int] | None) -> set[int]:
+    def _working_voters(self, answering: set[int] | None) -> set[int]:
         """The voters that count for a majority. Without ``answering``, those that report."""
         present = self.evidence.figures.keys() if answering is None else answering
-        return (set(self._core.membership.voters) & present) - self._hung()
+        return (set(self._core.membership.voters) & present) - self._hung_servers()
 
     def _distance_ms(self, server: int, working: set[int]) -> float | None:
         """The round trip in which ``server`` reaches a majority of ``working``; None if unknown."""
@@ -341,19 +345,19 @@ class HealthMonitor:
 
     def _latest_distance_ms(self) -> float:
         """This server's distance by the latest probes alone, without their smoothing."""
-        others = self._working(None) & self._peers.keys()
+        others = self._working_voters(None) & self._peers.keys()
         trips_ms = [self._peers[other].link.latest_ms for other in others]
         distance_ms = majority_distance_ms(trips_ms, len(self._core.membership.voters))
         return inf if distance_ms is None else distance_ms
 
-    def _tell_core(self, successors: tuple[int, ...]) -> None:
+    def _report_fitness(self, successors: tuple[int, ...]) -> None:
         """Tell the Raft core which members are hung or blocked, and who should take over."""
         own = self._core.server_id
         problems = self.problems
         blocked = {server for server, one in problems.items() if one.cause == Cause.BLOCKED_NETWORK}
-        if len(self._working(None)) < majority(len(self._core.membership.voters)):
+        if len(self._working_voters(None)) < majority(len(self._core.membership.voters)):
             blocked &= {own}  # a blocked leader is better than none
-        hung = self._hung()
+        hung = self._hung_servers()
         if own in problems and problems[own].is_blocked:
             hung -= {own}  # a hung server never campaigns, and this one may have to
         fitness = Fitness(successors, hung, own in problems, frozenset(blocked))
@@ -382,13 +386,14 @@ class HealthMonitor:
                 has_failed=server == self._backoff.tried,
             )
 
-        def is_current(seen: ProgressStatus) -> bool:
-            known = met.get(seen.peer, PeerRecord())
+        def is_current(progress: ProgressStatus) -> bool:
+            known = met.get(progress.peer, PeerRecord())
             return (
-                seen.state is ProgressState.REPLICATE
-                and self._is_up(seen, now_ms)
+                progress.state is ProgressState.REPLICATE
+                and self._is_up(progress, now_ms)
                 and known.alive
-                and max(status.commit_index - seen.match_index, known.unapplied) <= UNAPPLIED_MAX
+                and max(status.commit_index - progress.match_index, known.unapplied)
+                <= UNAPPLIED_MAX
             )
 
         able = set(membership.voters) - set(membership.witnesses)
@@ -405,7 +410,7 @@ class HealthMonitor:
             self._thresholds,
         )
 
-    def _move(self, situation: Situation, answering: set[int], now_ms: int) -> None:
+    def _move_leadership(self, situation: Situation, answering: set[int], now_ms: int) -> None:
         """Transfer the leadership, or step down, if another server should lead."""
         core = self._core
         membership = self._core.membership
@@ -413,7 +418,9 @@ class HealthMonitor:
         # those that nobody has heard lately.
         oldest_ms = now_ms - self._thresholds.report_age_ms_max
         gone = {server for server, one in self._peers.items() if one.delivery.heard_ms < oldest_ms}
-        could_elect = len(self._working(answering - gone)) >= majority(len(membership.voters))
+        could_elect = len(self._working_voters(answering - gone)) >= majority(
+            len(membership.voters)
+        )
         # With a blocked network no transfer is tried, since its messages would not arrive.
         is_blocked = self._own_cause() == Cause.BLOCKED_NETWORK
         move = better_leader(situation) if could_elect and not is_blocked else None
@@ -421,7 +428,7 @@ class HealthMonitor:
             move = None
         if move and move.reason is Reason.SLOW and self._unhealthy_ms[core.server_id] < now_ms:
             move = None  # this server is recovering
-        if self._resigns(move, now_ms, could_elect=could_elect):
+        if self._must_step_down(move, now_ms, could_elect=could_elect):
             core.step(StepDown())
             log.error("stepping down, because this server is unhealthy", cause=self._own_cause())
             return
@@ -430,13 +437,13 @@ class HealthMonitor:
             core.step(TransferLeadership(NOBODYS_TOKEN, move.server))
             log.warning("transferring the leadership", server=move.server, reason=str(move.reason))
 
-    def _resigns(self, move: Move | None, now_ms: int, *, could_elect: bool) -> bool:
+    def _must_step_down(self, move: Move | None, now_ms: int, *, could_elect: bool) -> bool:
         """Whether this leader must step down now, without a successor."""
         own = self._core.server_id
         cause = self._own_cause()
         # A transfer cannot succeed if a round trip takes about as long as an election time-out.
         is_stuck = move is not None and self._backoff.tried and cause == Cause.SLOW_NETWORK
-        is_hung = own in self._hung() and self._unhealthy_ms.get(own) == now_ms
+        is_hung = own in self._hung_servers() and self._unhealthy_ms.get(own) == now_ms
         must_go = could_elect and (is_hung or is_stuck)
         self._leaving_since_ms = min(self._leaving_since_ms, now_ms) if must_go else inf
         waited_ms = now_ms - self._leaving_since_ms
@@ -459,20 +466,24 @@ class HealthMonitor:
         Old texts and round trips are kept unless they have really changed, because each change is
         sent to all gateways.
         """
-        told = self.announcement
+        previous = self.announcement
         voters = self._core.membership.voters
         problems = {
-            server: old if (old := told.problems.get(server)) and old.cause == new.cause else new
+            server: old
+            if (old := previous.problems.get(server)) and old.cause == new.cause
+            else new
             for server, new in self.problems.items()
         }
         needed = majority(len(voters))
         # A majority answers, but too many of them are hung.
-        is_blocked = len(self._working(answering)) < needed <= len(answering.intersection(voters))
+        is_blocked = (
+            len(self._working_voters(answering)) < needed <= len(answering.intersection(voters))
+        )
         round_trips_ms: dict[int, dict[int, float]] = {}
         for server, figures in self.evidence.figures.items():
-            old_ms = told.round_trips_ms.get(server, {})
+            old_ms = previous.round_trips_ms.get(server, {})
             round_trips_ms[server] = {
-                peer: _steadied(link.round_trip_ms, old_ms.get(peer, inf))
+                peer: _unless_close(link.round_trip_ms, old_ms.get(peer, inf))
                 for peer, link in figures.links.items()
             }
         self.announcement = GroupHealth(self._led_term, problems, is_blocked, round_trips_ms)
@@ -493,7 +504,7 @@ class HealthMonitor:
         return [metric.row(round(value / 1000, 4)) for metric, value in values_ms.items()]
 
 
-def _steadied(new_ms: float, old_ms: float) -> float:
+def _unless_close(new_ms: float, old_ms: float) -> float:
     """The old value if the new one is close to it, and otherwise the new one."""
     is_close = isclose(
         new_ms, old_ms, rel_tol=ANNOUNCED_CHANGE_FRACTION, abs_tol=ANNOUNCED_CHANGE_MS

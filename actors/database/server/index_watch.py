@@ -133,7 +133,7 @@ class IndexWatch:
             number, checks = next(iter(self._waiting.items()))
             if checks and (database := self._databases.get(number)) and database.is_open:
                 self._is_checking = True
-                self._spawn("check", partial(self._check, database.view(), checks))
+                self._spawn("check", partial(self._run_check_slice, database.view(), checks))
                 return
             del self._waiting[number]
             if not checks:
@@ -148,7 +148,7 @@ class IndexWatch:
                 names = [*database.head.searches, *database.head.ranges]
                 self._waiting[database.record.number] = [index_check.IndexCheck(n) for n in names]
 
-    def _check(self, root: Root, checks: list[index_check.IndexCheck]) -> None:
+    def _run_check_slice(self, root: Root, checks: list[index_check.IndexCheck]) -> None:
         """Take a few steps, in a thread of their own, since they may have to wait for the disk."""
         until = self._clock() + SLICE_SECONDS
         try:

@@ -210,7 +210,7 @@ class Mailbox:
 
     def submit(self, gateway: int, data: bytes, stream: int, number: int) -> None:
         """Queue a gateway's numbered message from a channel or Ray (``message_order.py``)."""
-        self.requests.submit(partial(self._order, gateway, data, stream, number))
+        self.requests.submit(partial(self._queue_in_order, gateway, data, stream, number))
 
     def taken(self, gateway: int) -> int:
         """The sequence number up to which a gateway's messages have been accepted in order."""
@@ -218,7 +218,7 @@ class Mailbox:
         return receiver.taken if receiver is not None else 0
 
     @confined_to(REQUESTS)
-    def _order(self, gateway: int, data: bytes, stream: int, number: int) -> None:
+    def _queue_in_order(self, gateway: int, data: bytes, stream: int, number: int) -> None:
         if (receiver := self._receivers.get(gateway)) is None:
             receiver = self._receivers[gateway] = Receiver()
         due = receiver.take(stream, number, data, self.clock())

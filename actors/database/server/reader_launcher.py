@@ -90,12 +90,14 @@ class ActorLauncher:
         self._slots.add(slot)
         arguments = number, slot, process, "" if shared_log is None else shared_log.path
         try:
-            threading.Thread(target=self._keep, args=arguments, name="actor", daemon=True).start()
+            threading.Thread(
+                target=self._run_actor, args=arguments, name="actor", daemon=True
+            ).start()
         except RuntimeError:  # no more threads are allowed; the fleet times the reader out
             self._forget(number, slot)
         return process
 
-    def _keep(self, number: int, slot: int, process: _LaunchedReader, shared_log: str) -> None:
+    def _run_actor(self, number: int, slot: int, process: _LaunchedReader, shared_log: str) -> None:
         """Create the actor, and hold its handle until the reader is stopped.
 
         Ray ends the actor once the handle is released.

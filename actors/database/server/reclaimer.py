@@ -215,7 +215,7 @@ class Reclaimer:
         def goes_on() -> bool:
             return thorough or self._clock() < until
 
-        self._pack(thorough)
+        self._merge_sparse_chunks(thorough)
         until = self._clock() + _COMPACTION_SECONDS
         for database in list(databases.open if thorough else waiting):
             if not goes_on():
@@ -257,7 +257,7 @@ class Reclaimer:
             self.want_checkpoint()
         self._compacting = False
 
-    def _pack(self, thorough: bool) -> None:
+    def _merge_sparse_chunks(self, thorough: bool) -> None:
         """Merge the mostly empty chunks of written and newly opened graphs, for a limited time."""
         replica = self._machine.replica
         until = self._clock() + _COMPACTION_SECONDS

@@ -65,11 +65,11 @@ class ServerLoop:
         self._began = threading.Condition(self._lock)
         self._step: Lane | None = None  # the lane that the loop's thread is running
         self._began_at = -inf  # when the last step began
-        self._is_watched = True  # false while ``_watch`` sleeps without a timeout
+        self._is_watched = True  # false while ``_watch_for_long_steps`` sleeps without a timeout
 
     def start(self) -> None:
         self._jobs.put(self._loop)
-        for thread in (*self._threads, new_thread("watch-steps", self._watch)):
+        for thread in (*self._threads, new_thread("watch-steps", self._watch_for_long_steps)):
             thread.start()
 
     def stop(self) -> None:
@@ -86,7 +86,7 @@ class ServerLoop:
         for thread in self._threads:
             thread.join(max(deadline - time.monotonic(), 0.0))
         if has_not_failed and not self.is_running():
-            self._guard(partial(self._turn, run_here))
+            self._run_or_fail(partial(self._turn, run_here))
 
     def is_running(self) -> bool:
         """Whether any thread of the loop has not ended."""
@@ -95,9 +95,9 @@ class ServerLoop:
     def _serve(self, jobs: queue.SimpleQueue[Task | None]) -> None:
         """The body of a thread: run jobs from a queue until it yields None."""
         for job in iter(jobs.get, None):
-            self._guard(job)
+            self._run_or_fail(job)
 
-    def _guard(self, job: Callable[[], object]) -> None:
+    def _run_or_fail(self, job: Callable[[], object]) -> None:
         try:
             job()
         except BaseException as error:  # a server with a dead part must not look alive
@@ -139,7 +139,7 @@ class ServerLoop:
                 self._step = None
         return still_owns_loop and not self._ended.is_set()
 
-    def _watch(self) -> None:
+    def _watch_for_long_steps(self) -> None:
         """Hand the loop to a spare thread whenever a step takes long. Sleep while no step runs."""
         with self._lock:
             while not self._ended.is_set():

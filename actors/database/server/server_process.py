@@ -267,14 +267,19 @@ class ServerProcess:
             tell_health=self._transport.announce_health,
             probes_disk=True,
             written_bytes=lambda: self._directory.disk.written_bytes,
-            removed=self._removed,
+            removed=self._on_own_removal,
             dismiss=self._dismiss,
             new_engine=engine_with_tasks(),
             reader_launcher=launcher,
             cores=usable_cores(),
         )
         self._assembly = Assembly(
-            settings, self._directory, self._transport, self._mailbox, environment, self._inform
+            settings,
+            self._directory,
+            self._transport,
+            self._mailbox,
+            environment,
+            self._answer_about_server,
         )
         self._repetition = repetition_text(self._directory.disk)
         pool = self._assembly.executor.memory
@@ -513,9 +518,9 @@ class ServerProcess:
             return
         # A server that has been kept waiting may have turned out foreign meanwhile.
         if server_id != self._settings.server_id and self._gatekeeper.accepts(newcomer):
-            self._tell_decision(newcomer, is_accepted=self._judge(newcomer))
+            self._tell_decision(newcomer, is_accepted=self._accept_or_refuse(newcomer))
 
-    def _judge(self, newcomer: Introduction) -> bool:
+    def _accept_or_refuse(self, newcomer: Introduction) -> bool:
         """Accept or refuse a server of this group, and return whether gateways may use it.
 
         The checks are, in order: whether it was removed, whether the two releases can work
@@ -526,7 +531,7 @@ class ServerProcess:
         sender = self._assembly.sender
         if self._assembly.server.was_removed(server_id) and self._is_retired(server_id):
             self._refused_as_removed[server_id] = newcomer
-            self._transport.refuse(newcomer, REMOVED, _left_text(server_id))
+            self._transport.refuse(newcomer, REMOVED, _removal_text(server_id))
             # A host outside this group only looks removed. Gateways bring it the catalog.
             return not newcomer.cluster_id or self._is_only_in_additional_groups(server_id)
         if max(newcomer.format, sender.format_in_force) < OLDEST_PEER:
@@ -789,9 +794,9 @@ class ServerProcess:
 
     def _dismiss(self, peer: int) -> None:
         if self._is_retired(peer):
-            self._transport.dismiss(peer, _left_text(peer))
+            self._transport.dismiss(peer, _removal_text(peer))
 
-    def _removed(self) -> None:
+    def _on_own_removal(self) -> None:
         """Handle the news that this server has applied its own removal."""
         self._removal = removed_text(self._settings.server_id, self._settings.directory)
         self._end_if_removed()
@@ -813,7 +818,7 @@ class ServerProcess:
                 partial(self._meet_server, self._refused_as_removed.pop(server_id))
             )
 
-    def _inform(self, request: Request) -> Reply:
+    def _answer_about_server(self, request: Request) -> Reply:
         """Answer a request about this server itself, such as SHOW STORAGE INFO."""
         if isinstance(request, requests.RaftInfo):
             return raft_info(request, self._assembly.core, self._assembly.replica)
@@ -853,5 +858,5 @@ def _seconds_to_sweep() -> float:
     return next_round(now + SWEEP_SECONDS / 2, SWEEP_SECONDS) - now
 
 
-def _left_text(server_id: int) -> str:
+def _removal_text(server_id: int) -> str:
     return removed_text(server_id, "the directory where it was")

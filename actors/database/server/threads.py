@@ -349,7 +349,7 @@ class MachineThread:
         self.is_short = False  # memory is short, so checkpoints come sooner and do not pause
         self.is_loading = False  # the log grows as quickly as in a bulk load
         self._merges_until = 0.0  # at shutdown: the time from which merges are deferred
-        self._merges = DeferredMerges(lambda: snapshots.blocks.base.size, self._is_busy)
+        self._merges = DeferredMerges(lambda: snapshots.blocks.base.size, self._should_defer_merges)
         self.saved_count = 0
         # If True, the log keeps some entries that a snapshot covers, for lagging followers.
         self.may_have_followers = True
@@ -483,7 +483,7 @@ class MachineThread:
         if not self.saving and self._merges.mark_due(list(self.machine.replica.databases.open)):
             self._is_snapshot_forced = True
 
-    def _is_busy(self) -> bool:
+    def _should_defer_merges(self) -> bool:
         """Whether a checkpoint should defer the merging of relationship lists."""
         if self._ending:
             return self._clock() >= self._merges_until
@@ -573,7 +573,9 @@ class MachineThread:
             self.saving = True
             self._is_snapshot_forced = False
             self._compaction.begin()
-            self.machine.fetch(max(self._compaction.halfway, self._wanted_index), self._fetched)
+            self.machine.fetch(
+                max(self._compaction.halfway, self._wanted_index), self._on_snapshot_fetched
+            )
             return
         # The result is None while, for example, a large transaction is only partly applied.
         captured = self.machine.replica.capture()
@@ -600,24 +602,24 @@ class MachineThread:
             done = partial(self._saved, meta)
             self.lane.submit(partial(self.adoption.begin, roots, written, reopened, done))
         except NoDiskRoom:
-            self.lane.submit(partial(self._given_up, meta.index))
+            self.lane.submit(partial(self._on_snapshot_failed, meta.index))
         except CorruptionError as error:
             log.error("no snapshot is taken", reason=error.message)
             if isinstance(error, DamageError) and error.graph is not None:
                 self.lane.submit(partial(self.maintenance.repairer.on_unsavable, error.graph))
-            self.lane.submit(partial(self._given_up, 0))
+            self.lane.submit(partial(self._on_snapshot_failed, 0))
         except BaseException as error:
             self._on_failure(error)
 
     @confined_to(MACHINE)
-    def _given_up(self, wanted: int) -> None:
+    def _on_snapshot_failed(self, wanted: int) -> None:
         """Record that a snapshot has failed, and retry for index ``wanted`` once there is room."""
         self.saving = False
         self._wanted_index = wanted
         if self._ending:
             self._shutdown_snapshot_done.set()
 
-    def _fetched(self, meta: SnapshotMeta | None) -> None:
+    def _on_snapshot_fetched(self, meta: SnapshotMeta | None) -> None:
         if meta is None:  # Raft has installed another snapshot
             self.saving = False
         else:

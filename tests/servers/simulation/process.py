@@ -475,7 +475,7 @@ class Process:
             self.post(PeerDown(other.host.id))
 
     def _removed(self) -> None:
-        """``ServerActor._removed``: this server has applied its own removal."""
+        """``ServerProcess._on_own_removal``: this server has applied its own removal."""
         self.after(0, self.end_for_good)
 
     def _dismiss(self, peer: int) -> None:

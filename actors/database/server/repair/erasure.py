@@ -141,7 +141,7 @@ class Erasure:
         # The old ``segments`` end by this index, so a log archive must fetch the entries up to it.
         last = self._replica.applied_index
         if self._thread.machine.has_graph:
-            numbers = [one.number for one in self._chosen(wanted) if not one.is_branch]
+            numbers = [one.number for one in self._requested_databases(wanted) if not one.is_branch]
             # The branches that exist once the last graph has been purged.
             branches = set[str]()
             while numbers:
@@ -149,7 +149,9 @@ class Erasure:
                     some = numbers[:ROUND_DATABASES]
                     # ``_rewrite`` returns how many of them it has handled.
                     del numbers[: (yield from self._rewrite(purged, some, holders))]
-                    branches = {one.name for one in self._chosen(wanted) if one.is_branch}
+                    branches = {
+                        one.name for one in self._requested_databases(wanted) if one.is_branch
+                    }
                     yield from self._space.checkpoint()
                 del purged  # this reference keeps the old files open
             remedy = (
@@ -179,7 +181,7 @@ class Erasure:
             yield
         return True
 
-    def _chosen(self, wanted: _ErasureRequest) -> list[DatabaseRecord]:
+    def _requested_databases(self, wanted: _ErasureRequest) -> list[DatabaseRecord]:
         """The databases and branches that a request is about."""
         held = (one.record for one in self._replica.databases)
         return [one for one in held if wanted.database in (None, one.number, one.parent)]
@@ -202,7 +204,7 @@ class Erasure:
             if number not in taken:
                 remedy = f"It is damaged or too busy on server {self._server}. Try again."
                 holders.append(["database", name, remedy])
-            holders += _remaining(found[number], database)
+            holders += _remaining_holders(found[number], database)
         return len(numbers)
 
     def _await_removal(self, segments: set[str], files: set[str]) -> Job[None]:
@@ -224,7 +226,7 @@ class Erasure:
                 yield from self._space.checkpoint()
 
 
-def _remaining(holders: list[Holder], database: ServerDatabase) -> list[_Holder]:
+def _remaining_holders(holders: list[Holder], database: ServerDatabase) -> list[_Holder]:
     """Return the ``holders`` that still contain deleted values in the current state."""
     if holders:
         with suppress(CorruptionError):

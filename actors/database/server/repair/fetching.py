@@ -154,13 +154,13 @@ class PartialCopy:
         """Fetch the checkpoint whose top block is ``top``. Only ``databases`` can be opened."""
         try:
             # Fetch the checkpoint's catalog first, and then the trees of the wanted graphs.
-            yield from self._get([top])
+            yield from self._copy_blocks([top])
             pages = DirectoryReader(self, top)
-            yield from self._get([*pages.directories, *pages.leaves])
+            yield from self._copy_blocks([*pages.directories, *pages.leaves])
             owners = {*databases, UPLOAD}
             graphs = CheckpointCatalog.read(top, self).graph_pages.values()
             tops = [one for page in graphs for n, one in page.tops.items() if owner_of(n) in owners]
-            yield from self._get_trees(tops)
+            yield from self._copy_trees(tops)
             fetched = self._draft.file.finish()
         finally:
             self._blocks.end(self._draft)
@@ -178,29 +178,31 @@ class PartialCopy:
             CheckpointManifest.of(top, self._table, files), files, self._draft.base.shared
         )
 
-    def _get_trees(self, waiting: list[bytes]) -> Job[None]:
+    def _copy_trees(self, waiting: list[bytes]) -> Job[None]:
         """Fetch the given directory blocks, and all blocks below them."""
         seen = set(waiting)
         while waiting:
             some, waiting, leaves = waiting[:_STEP_NAMES], waiting[_STEP_NAMES:], list[bytes]()
-            yield from self._get(some)
+            yield from self._copy_blocks(some)
             for directory in (DirectoryReader(self, name) for name in some):
                 leaves += directory.leaves
                 waiting += [name for name in directory.directories if name not in seen]
                 seen.update(directory.directories)
-            yield from self._get(leaves)
+            yield from self._copy_blocks(leaves)
 
-    def _get(self, names: list[bytes]) -> Job[None]:
+    def _copy_blocks(self, names: list[bytes]) -> Job[None]:
         """Add blocks to the copy: from this server's files if intact, and else from the peer."""
         names = [name for name in dict.fromkeys(names) if self._table.get(name) is None]
         for start in range(0, len(names), _STEP_NAMES):
             batch = names[start : start + _STEP_NAMES]
-            lacking = yield from self._runner.in_thread(partial(self._keep_own, batch))
+            lacking = yield from self._runner.in_thread(
+                partial(self._add_intact_local_blocks, batch)
+            )
             yield from self._fetch(lacking, self._add)
             if not all(map(self._table.get, lacking)):
                 raise GraphError("the other server's copy is damaged, too")
 
-    def _keep_own(self, names: list[bytes]) -> list[bytes]:
+    def _add_intact_local_blocks(self, names: list[bytes]) -> list[bytes]:
         """Add the blocks that are intact locally to the table, and return the other names."""
         base = self._draft.base
         for row in filter(None, map(base.table.get, names)):

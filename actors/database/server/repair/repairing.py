@@ -157,7 +157,7 @@ class Repairer:
             self._send(peer, self._block_server.blocks(peer, message))
         elif isinstance(message, CheckpointWanted):
             if (
-                offered := self._block_server.checkpoint(peer, message, self._damaged())
+                offered := self._block_server.checkpoint(peer, message, self._damaged_databases())
             ) is not None:
                 self._send(peer, offered)
         else:
@@ -185,7 +185,7 @@ class Repairer:
 
         The last intact copy of a damaged database may be on a server that lags.
         """
-        return bool(self._damaged() and self._members())
+        return bool(self._damaged_databases() and self._members())
 
     def sweep(self) -> None:
         self._block_server.sweep()
@@ -199,7 +199,7 @@ class Repairer:
 
     # ----------------------------------------------------------------- attempts
 
-    def _damaged(self) -> set[int]:
+    def _damaged_databases(self) -> set[int]:
         """The databases that need a repair."""
         numbers = self._owners | self._databases.suspended
         if self._has_found_damage:
@@ -216,7 +216,7 @@ class Repairer:
         """Start a repair if there is damage, and the backoff is over or the situation changed."""
         if self._runner.is_busy:
             return
-        if not (self._damage.missing or self._damaged()):
+        if not (self._damage.missing or self._damaged_databases()):
             self._failures = 0
             self._tried_in = None
             self._logged, self._uncorrected = set(), set()
@@ -244,7 +244,7 @@ class Repairer:
         for peer in peers:
             with suppress(GraphError):
                 if wanted := list(self._damage.missing):
-                    yield from self._fetching.blocks(peer, wanted, self._mend)
+                    yield from self._fetching.blocks(peer, wanted, self._keep_good_copy)
         if untried := set(self._damage.missing) - self._uncorrected:
             self._uncorrected |= untried
             yield from self._runner.in_thread(partial(self._snapshots.blocks.correct, untried))
@@ -252,14 +252,16 @@ class Repairer:
             log.info("good copies of damaged blocks were found", blocks=count)
         yield from self._find_owners()
         self._suspend_unsavable()
-        yield from self._replay((self._damaged() | self._databases.pasts.damaged) - self._owners)
+        yield from self._rebuild_from_own_checkpoint(
+            (self._damaged_databases() | self._databases.pasts.damaged) - self._owners
+        )
         if set(self._damage.missing) - names:
             return  # more damage was found, so start over at once with the cheapest repair
         self._replayed = set(self._databases.suspended)
-        left = self._damaged()
+        left = self._damaged_databases()
         for peer in peers:
             if left:
-                left -= yield from self._copy(peer, left)
+                left -= yield from self._rebuild_from_peer(peer, left)
         self._end_attempt(names, left)
 
     def _end_attempt(self, names: set[bytes], left: set[int]) -> None:
@@ -274,7 +276,7 @@ class Repairer:
         if left and (self._failures >= ATTEMPTS or not self._members()):
             self._lost = left
             self._damage.lost = names & set(self._damage.missing)
-            log.critical("no running server has a good copy", databases=self._named(left))
+            log.critical("no running server has a good copy", databases=self._database_names(left))
         for name in names:
             if self._snapshots.blocks.base.table.get(name) is None:
                 self._damage.forget(name)
@@ -290,7 +292,7 @@ class Repairer:
                 if self._snapshots.blocks.base.read(name) is not None:
                     self._damage.forget(name)
 
-    def _mend(self, name: bytes, data: bytes) -> None:
+    def _keep_good_copy(self, name: bytes, data: bytes) -> None:
         """Keep a peer's good copy of a block in memory, up to ``COPIES_BYTES_MAX`` in all."""
         if self._copies_bytes > COPIES_BYTES_MAX:
             raise GraphError("too many blocks are damaged")
@@ -323,7 +325,7 @@ class Repairer:
             if database is not None and self._rebuilder.is_quiet(database):
                 self._databases.suspend(database)
 
-    def _replay(self, numbers: set[int]) -> Job[None]:
+    def _rebuild_from_own_checkpoint(self, numbers: set[int]) -> Job[None]:
         """Rebuild databases from this server's own checkpoint, whose blocks are good again."""
         index, base = self._snapshots.base()
         if numbers := numbers - base.catalog.suspended:
@@ -332,7 +334,7 @@ class Repairer:
             with suppress(GraphError), self._rebuilder.keeping(index):
                 yield from self._rebuild(base, index, needed, numbers)
 
-    def _copy(self, peer: int, numbers: set[int]) -> Job[set[int]]:
+    def _rebuild_from_peer(self, peer: int, numbers: set[int]) -> Job[set[int]]:
         """Rebuild databases from another server's checkpoint, and return those rebuilt."""
         applied = self._machine.replica.applied_index
         host = self._machine.host
@@ -377,7 +379,7 @@ class Repairer:
         graphs = StoredGraphs(checkpoint)
         side = SideReplica(graphs, index, self._machine.replica.format, needed)
         if taken := (yield from self._rebuilder.take_over(side, wanted)):
-            log.info("damaged databases were rebuilt", databases=self._named(taken))
+            log.info("damaged databases were rebuilt", databases=self._database_names(taken))
             self._owners -= taken
             self._unsavable -= taken
             self._thread.save_again()
@@ -385,7 +387,7 @@ class Repairer:
 
     # --- reporting ---------------------------------------------------------------------
 
-    def _named(self, numbers: set[int]) -> str:
+    def _database_names(self, numbers: set[int]) -> str:
         names = sorted(f"'{one.name}'" for one in map(self._databases.get, numbers) if one)
         more = f" and {len(names) - _NAMED_MAX} more" if len(names) > _NAMED_MAX else ""
         return ", ".join(names[:_NAMED_MAX]) + more
@@ -393,11 +395,12 @@ class Repairer:
     def _report(self) -> None:
         """Update this server's notes about damage, and send them to the leader."""
         machine = self._machine
-        damaged = self._damaged()
+        damaged = self._damaged_databases()
         texts = []
         if without_past := self._databases.pasts.damaged | self._databases.pasts.lost:
             texts.append(
-                f" in the past of {self._named(without_past)}, which is no longer recorded. To "
+                f" in the past of {self._database_names(without_past)}, which is no longer "
+                "recorded. To "
                 "begin a new past, run ALTER DATABASE with REMOVE OPTION pastRetention, and then "
                 "set that option again"
             )
@@ -405,11 +408,11 @@ class Repairer:
             away = set(self._members()) - set(self._connected())
             first = f"Start server {min(away)}, which may have one. Otherwise: " if away else ""
             texts.append(
-                f" in the database {self._named(lost)}, and no running server has a good copy. "
-                f"{first}{_REMEDY}"
+                f" in the database {self._database_names(lost)}, and no running server has a good "
+                f"copy. {first}{_REMEDY}"
             )
         if damaged - lost:
-            texts.append(f" in {self._named(damaged - lost)}, and is repairing them")
+            texts.append(f" in {self._database_names(damaged - lost)}, and is repairing them")
         if not (texts or self.beyond_repair) and (self._damage.missing or self._damage.copies):
             texts.append(", and is replacing them")
         notes = [ServerNote(NoteKind.DAMAGE, f"has damaged blocks{text}") for text in texts]
@@ -425,7 +428,7 @@ class Repairer:
         """As the leader, hand over to an undamaged server if a repair takes too long."""
         machine = self._machine
         now = self._clock()
-        if not (machine.replica.leading_term and self._damaged() - self._lost):
+        if not (machine.replica.leading_term and self._damaged_databases() - self._lost):
             self._hand_over_at = inf
             return
         self._hand_over_at = min(self._hand_over_at, now + HAND_OVER_SECONDS)

@@ -32,7 +32,7 @@ def packed(monkeypatch):
 
 def test_a_graph_that_aged_in_an_earlier_format_is_packed_without_a_write(tmp_path, packed):
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Reclaimer, "_pack", lambda *_: None)
+        patch.setattr(Reclaimer, "_merge_sparse_chunks", lambda *_: None)
         with rayft.open(tmp_path) as db:
             for text in (ARRIVE, LEAVE, "FREE MEMORY"):
                 db.query(text).consume()
