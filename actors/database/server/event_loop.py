@@ -294,9 +294,7 @@ class RaftServer:
             self._handle_rare_event(event)
 
     def _handle_rare_event(self, event: _OtherEvent) -> None:
-        """Handle an infrequent event: a timer tick, or one about snapshots, peers or
-        administration.
-        """
+        """Handle an infrequent event, such as a tick, a saved snapshot or a lost peer."""
         if isinstance(event, SnapshotSaved):
             self.core.step(event)
             self._log.compact(event.keep_from)
