@@ -130,19 +130,21 @@ def _split(
     """Parse the complete records of ``text``, which begins at line number ``line``.
 
     Returns the records, the number of the line after them, and the unparsed rest of the text.
+
+    First the quoted cells are cut out. ``parts`` then repeats three items: unquoted text, a quoted
+    cell's content, and stray text after it. The ``bare`` text, in which one quote stands for each
+    such cell, is split at its ``separators``: the delimiter or line end that follows each cell.
+    Last, the quoted cells are put back.
     """
-    # ``parts`` repeats three items: unquoted text, a quoted cell's content, stray text after it.
     parts = _quoted_cell(text, delimiter, quote, lenient).split(text) if quote in text else [text]
     bare = quote.join(parts[::3])
     quoted = parts[1::3]
     stray_texts = parts[2::3]
-    # Split the bare text into cells, and count the cells of each record.
     if "\r" in bare:
         bare = bare.replace("\r\n", "\n").replace("\r", "\n")
     bare += "" if bare.endswith("\n") else "\n"
     encoding, kind = ("ascii", "u1") if bare.isascii() else ("utf-32-le", "<u4")
     codes = np.frombuffer(bare.encode(encoding, "surrogatepass"), kind)
-    # The position of the delimiter or line end that follows each cell.
     separators = np.flatnonzero((codes == ord(delimiter)) | (codes == ord("\n")))
     sizes = np.diff(separators, prepend=-1) - 1
     last_cells = np.flatnonzero(codes[separators] == ord("\n"))

@@ -274,12 +274,7 @@ class ServerProcess:
             cores=usable_cores(),
         )
         self._assembly = Assembly(
-            settings,
-            self._directory,
-            self._transport,
-            self._mailbox,
-            environment,
-            self._answer_about_server,
+            settings, self._directory, self._transport, self._mailbox, environment, self._own_reply
         )
         self._repetition = repetition_text(self._directory.disk)
         pool = self._assembly.executor.memory
@@ -818,7 +813,7 @@ class ServerProcess:
                 partial(self._meet_server, self._refused_as_removed.pop(server_id))
             )
 
-    def _answer_about_server(self, request: Request) -> Reply:
+    def _own_reply(self, request: Request) -> Reply:
         """Answer a request about this server itself, such as SHOW STORAGE INFO."""
         if isinstance(request, requests.RaftInfo):
             return raft_info(request, self._assembly.core, self._assembly.replica)

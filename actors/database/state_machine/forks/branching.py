@@ -324,8 +324,6 @@ class Branching:
                 state = None  # that attempt has checked it
                 if earlier.commit(parent.head, partial(propose, earlier.later)):
                     return
-            # The last premise is ``reverts``. While that is unchanged, the commits already read
-            # stay valid.
             later = earlier.later if earlier.premises[-1] == reverts else None
         is_beside = attempts < ATTEMPTS_BESIDE_MAX and _is_large(parent, branch)
         if reverts is not None and (later is None or attempts < ATTEMPTS_BESIDE_MAX):
@@ -366,16 +364,12 @@ class Branching:
             if isinstance(change, UpdateReviewed):
                 _check_reviewed(branch.name, plan(), reviewer.sees_schema, change.state)
             winner = merging.Winner(conflicts.Side(keep), ids) if keep else None
-            return self._prepare_or_report_conflicts(
-                context, change, branch, plan(winner=winner), restrictions
-            )
+            return self._prepare_merge(context, change, branch, plan(winner=winner), restrictions)
 
         if is_beside:
             parent.used_at = branch.used_at = context.deadline  # so that neither is closed
             premises = branch, branch.view_version, *premises[2:]
-            self._run_in_query_thread(
-                context, work, partial(MergeAttempt, attempts + 1, premises, later)
-            )
+            self._run_beside(context, work, partial(MergeAttempt, attempts + 1, premises, later))
         elif (prepared := work()) is not None:
             propose(later, prepared)
 
@@ -396,7 +390,7 @@ class Branching:
             )
         return parent
 
-    def _run_in_query_thread(
+    def _run_beside(
         self,
         context: RequestContext,
         work: Callable[[], PreparedMerge | None],
@@ -410,7 +404,7 @@ class Branching:
 
         self._background_work.run(context, run)
 
-    def _prepare_or_report_conflicts(
+    def _prepare_merge(
         self,
         context: RequestContext,
         change: _Merging,
