@@ -399,7 +399,8 @@ def test_a_limit_for_each_row_is_not_enumerated() -> None:
     ("inner", "shown"),
     [
         ("CREATE (:N {v: x})", ("SubqueryForeach", "sees x")),
-        ("MATCH (n:N {v: x}) RETURN n LIMIT 1", ("Apply", "sees x")),
+        ("MATCH (n:N {v: x}) RETURN n LIMIT 2", ("Apply", "sees x")),
+        ("MATCH (n:N {v: x}) RETURN n LIMIT 1", ("SemiApply", "EXISTS { ... }")),
     ],
 )
 def test_a_plan_says_how_a_subquery_runs(inner: str, shown: tuple[str, str]) -> None:
