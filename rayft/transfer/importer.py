@@ -14,6 +14,9 @@ since the batch was looked up. If one has, nothing is written, and the rows are 
 
 If the database rejects a batch because of one row, such as one that violates a constraint, the
 batch is bisected until that row is found. The row is then skipped.
+
+``Importer.run`` writes in two *phases*: all nodes, and then all relationships. ``check`` is the dry
+run that precedes it. ``NOWHERE`` in place of an id means that a row has no entity in the graph.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -231,8 +234,8 @@ class Importer:
         """
         record = LoadRecord("rows", self._cluster.token, self._files, self._cluster.source)
         self._progress = Progress.begin(self._cluster, self._name, record)
-        self._phase(NODES, rows.nodes(), rows)
-        self._phase(RELATIONSHIPS, rows.relationships(), rows)
+        self._import_phase(NODES, rows.nodes(), rows)
+        self._import_phase(RELATIONSHIPS, rows.relationships(), rows)
         return self.report
 
     @property
@@ -260,11 +263,11 @@ class Importer:
                 f"({self._skipped_max or 0:,})"
             )
 
-    def _phase(self, phase: int, batches: Iterator[Batch], rows: KeyedRows) -> None:
+    def _import_phase(self, phase: int, batches: Iterator[Batch], rows: KeyedRows) -> None:
         """Send the rows of one phase, except those that an earlier run has recorded."""
         notes = [note for note in self._begun.record.batches if note.phase == phase]
         notes.sort(key=lambda note: -note.first_row)  # the next note is the last one
-        place = 0
+        place = 0  # the number of the phase's rows before the current batch
         for batch in _ahead(batches):
             self._on_rows_read(len(batch) + len(batch.skipped))
             work = _looked_up(batch, self._existing, self.report)
@@ -272,6 +275,7 @@ class Importer:
                 self._skip(row)
             if batch.own_end is not None and batch.key_values:
                 work.keeping = self._rows_that_keep_keys(work, batch.ends[batch.own_end])
+            # An earlier run may have written this batch in several parts, each with a note.
             done = 0
             while notes and notes[-1].first_row < place + len(batch):
                 assert notes[-1].first_row == place + done, "batches are done one after another"
@@ -323,6 +327,8 @@ class Importer:
             if self._write(note, name, work, start, stop):
                 return
         except (QueryError, GraphError) as error:  # GraphError: a value cannot be encoded
+            # A stale lookup is repeated, and a single refused row is left out. For any other error
+            # that a row may have caused, the rows are halved below.
             codes = (*OF_ROWS, *_OF_SIZE) if stop - start > BLOCK_ROWS else OF_ROWS
             if error.code == OUTDATED and attempt < ATTEMPTS_MAX:
                 self._match_again(work, start)
@@ -355,15 +361,18 @@ class Importer:
         elif work.lost:
             rows = without(rows, np.fromiter(work.lost, dtype=np.int64))
         is_new = work.matches.ids[rows] == NOWHERE
-        new, old = rows[is_new], rows[~is_new]
+        new = rows[is_new]  # the rows that create an entity
+        old = rows[~is_new]  # the rows that have found one
+        # The relationships that these rows' foreign keys no longer give.
         stale = [
             one for row, ids in work.matches.stale.items() if start <= row < stop for one in ids
         ]
+        # An undo must delete these relationships one by one, since their nodes may stay.
         undone_by_id = bool(batch.ends) and (work.ends_were_there or self._has_old_nodes)
         keeping = work.keeping[(start <= work.keeping) & (work.keeping < stop)]
-        merged = bool(len(old) or len(keeping) or stale or undone_by_id)
+        touches_older = bool(len(old) or len(keeping) or stale or undone_by_id)
         note = structs.replace(
-            note, created=len(new), found=len(old), replaced=len(stale), touches_older=merged
+            note, created=len(new), found=len(old), replaced=len(stale), touches_older=touches_older
         )
         shared = SharedEntities(
             self._cluster, of_nodes=not batch.ends, yields=not self._cluster.source
@@ -377,7 +386,7 @@ class Importer:
         check = structs.replace(check, confirmations=_confirmations(work, old), listed=listed)
         noting = self._begun.noting(note)
         parameters = {**noting.parameters, "rows": data}
-        procedure = MERGE_ROWS if merged else CREATE_ROWS
+        procedure = MERGE_ROWS if touches_older else CREATE_ROWS
         answer = self._writes.run(procedure, f"{noting.text} RETURN first", parameters, name, check)
         if len(new):
             # A batch that was already applied returns no row, so its note is read.
@@ -508,6 +517,7 @@ def _write_set(
     stale: Sequence[int],
     keeping: IntArray,
 ) -> WriteSet:
+    """Build the changes of one statement. ``Importer._write`` says what the arguments hold."""
     batch = replace(work.batch, keys=())
     created = batch if len(new) == len(batch) else batch.take(new)
     changes = created.with_source(shared.database.source).write_set()
