@@ -333,6 +333,6 @@ SCHEMA_PROCEDURES: Procedures = by_name(
         (),
         (("username", "string"), ("roles", "list of string"), ("flags", "list of string")),
         lambda root, arguments: [("", [], [])],
-        description="The user of this connection; there are no users yet.",
+        description="The user of this connection. Without authentication, the name is empty.",
     ),
 )
