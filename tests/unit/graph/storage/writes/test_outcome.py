@@ -80,7 +80,7 @@ def states(batches: Any) -> dict[tuple[str, int], tuple[Any, ...]]:
 def test_the_states_are_those_of_the_general_way(root: Root) -> None:
     compared = 0
     for steps in [*zip(STEPS), *product(STEPS, repeat=2)]:
-        expected = states(outcome._changed(root, steps, False))
+        expected = states(outcome._after_any_steps(root, steps, False))
         assert states(outcome.outcome(root, steps)) == expected, steps
         rules = root.schema.constraints
         unique = {place: values for place, values in expected.items() if rules[place[0]].indexed}
