@@ -171,7 +171,7 @@ def _score_threshold(scores: Scores, count: int) -> float:
 class _ScoredTerm(NamedTuple):
     """A term of a query, with its greatest possible score and its document frequency."""
 
-    postings_reader: Field
+    field_reader: Field
     term: str
     worth: float
     documents: int
