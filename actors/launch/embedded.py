@@ -16,7 +16,8 @@ from rayft.actors.base.config import ConfigurationError
 from rayft.actors.base.errors import DirectoryRefused, RayftError, for_python
 from rayft.actors.database.rpc.local_sockets import database_name
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.launch.options import LaunchPlan, plan_launch, read_options
+from rayft.actors.launch.options import read_options
+from rayft.actors.launch.planning import LaunchPlan, plan_launch
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX
 from rayft.actors.platform.program_exit import after_exit_handlers
 

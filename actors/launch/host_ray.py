@@ -47,7 +47,7 @@ from rayft.actors.launch.head_probe import (
 )
 from rayft.actors.launch.head_tables import HeadTables
 from rayft.actors.launch.head_watch import POLL_SECONDS, HeadWatch
-from rayft.actors.launch.options import LaunchPlan
+from rayft.actors.launch.planning import LaunchPlan
 from rayft.actors.launch.port_relay import PortRelay
 from rayft.actors.launch.ray_token import keep_token
 from rayft.actors.launch.relocation import Relocation

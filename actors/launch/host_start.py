@@ -55,13 +55,13 @@ from rayft.actors.database.rpc.host_secrets import check_certificate
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.database.storage.start_records import store_refusal
 from rayft.actors.launch import ray_node
-from rayft.actors.launch.options import LaunchPlan
 from rayft.actors.launch.peer_survey import (
     ANSWER_SECONDS_MAX,
     endpoints_of,
     own_endpoint,
     survey,
 )
+from rayft.actors.launch.planning import LaunchPlan
 
 ROUND_SECONDS = 0.5
 # The shorter timeout of the second survey, which delays each start while a host is down.

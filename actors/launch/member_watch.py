@@ -22,7 +22,7 @@ from rayft.actors.database.hosts.log_reports import stored_logs, unused_logs
 from rayft.actors.database.hosts.report import HostReport, LogReport, encode_reports
 from rayft.actors.database.hosts.states import State
 from rayft.actors.database.hosts.survey import gather_reports, running_log
-from rayft.actors.launch.options import LaunchPlan
+from rayft.actors.launch.planning import LaunchPlan
 
 ROUND_SECONDS = 2.0
 # A refused host reads its logs before its first answer.

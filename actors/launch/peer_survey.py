@@ -24,7 +24,7 @@ from rayft.actors.database.hosts.survey import Calls, accepting, ask, endpoints_
 from rayft.actors.database.rpc.bridge import is_answered
 from rayft.actors.launch import ray_node
 from rayft.actors.launch.head_choice import other_hosts
-from rayft.actors.launch.options import LaunchPlan
+from rayft.actors.launch.planning import LaunchPlan
 from rayft.actors.launch.relocation import Relocation, is_same_place
 
 ANSWER_SECONDS_MAX = 3.0

@@ -13,7 +13,7 @@ from pathlib import Path
 from rayft.actors.base.config import host_key, is_loopback
 from rayft.actors.base.errors import DirectoryRefused, RayftError
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.launch.options import LaunchPlan
+from rayft.actors.launch.planning import LaunchPlan
 
 # The free disk space that Ray's head needs for its first files.
 ROOM_BYTES_MIN = 2**20

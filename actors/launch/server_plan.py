@@ -1,6 +1,6 @@
 """The description of one server that the ``rayft`` command is about to start.
 
-``options.py`` builds these plans from the flags and the data directories, and ``supervisor.py``
+``planning.py`` builds these plans from the flags and the data directories, and ``supervisor.py``
 starts a server for each.
 """
 

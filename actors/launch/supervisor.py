@@ -68,7 +68,7 @@ from rayft.actors.launch.group_plans import group_plans
 from rayft.actors.launch.host_ray import HostRay
 from rayft.actors.launch.leftovers import wait_until_gone
 from rayft.actors.launch.member_watch import MemberWatch
-from rayft.actors.launch.options import LaunchPlan
+from rayft.actors.launch.planning import LaunchPlan
 from rayft.actors.launch.ray_renewal import Renewals
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX, wait_until_applied
 from rayft.actors.launch.server_plan import ServerPlan

@@ -44,7 +44,8 @@ from rayft.actors.database.readers.sizing import CORES_VARIABLE, usable_cores
 from rayft.actors.launch.help_page import program_name
 from rayft.actors.launch.leftovers import end_descendants, reap_children
 from rayft.actors.launch.log_relay import LogRelay, as_json
-from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
+from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, parse
+from rayft.actors.launch.planning import LaunchPlan, check
 from rayft.actors.launch.preflight import check_host, check_room
 from rayft.actors.launch.ray_token import HELD_TOKEN, held_token
 from rayft.actors.launch.start_check import (

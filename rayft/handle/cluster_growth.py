@@ -13,7 +13,7 @@ from collections.abc import Callable
 from rayft.actors.base.addresses import join_host_port
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.rpc.local_sockets import database_name
-from rayft.actors.launch.options import LaunchPlan
+from rayft.actors.launch.planning import LaunchPlan
 from rayft.client.connection_pool import ConnectionPool
 from rayft.client.discovery import HostPlace
 from rayft.handle.database import Database

@@ -45,7 +45,8 @@ from rayft.actors.database.hosts.hint_files import read_hints
 from rayft.actors.database.hosts.start_decision import current_directory
 from rayft.actors.launch.help_page import program_name
 from rayft.actors.launch.log_relay import as_text
-from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
+from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, parse
+from rayft.actors.launch.planning import LaunchPlan, check
 from rayft.actors.launch.preflight import check_host, check_room, listening_problem
 from rayft.actors.launch.ray_token import put_token_back
 from rayft.actors.platform.prctl import end_with_parent, set_name

@@ -6,7 +6,8 @@ import pytest
 from running import SERVERS, START_SECONDS, Cluster, eventually, free_ports, new_place
 
 import rayft
-from rayft.actors.launch.options import parse, plan_launch
+from rayft.actors.launch.options import parse
+from rayft.actors.launch.planning import plan_launch
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 

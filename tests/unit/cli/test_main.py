@@ -11,7 +11,8 @@ from typing import Any, ClassVar
 import pytest
 
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.launch.options import LaunchPlan, check, parse
+from rayft.actors.launch.options import parse
+from rayft.actors.launch.planning import LaunchPlan, check
 from rayft.cli.deployment import daemon, host_check
 from rayft.cli.launch_command import Shutdown, _supervise
 from rayft.cli.main import SUBCOMMANDS, main

@@ -12,7 +12,8 @@ import pytest
 import yaml
 from ray.autoscaler._private.util import prepare_config, validate_config
 
-from rayft.actors.launch.options import parse, plan_launch
+from rayft.actors.launch.options import parse
+from rayft.actors.launch.planning import plan_launch
 from rayft.cli import main
 
 ROOT = Path(__file__).resolve().parents[3]

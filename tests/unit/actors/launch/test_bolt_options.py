@@ -11,7 +11,8 @@ from rayft.actors.base import limits
 from rayft.actors.base.config import ConfigurationError
 from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT
 from rayft.actors.launch import bolt_options
-from rayft.actors.launch.options import parse, plan_launch
+from rayft.actors.launch.options import parse
+from rayft.actors.launch.planning import plan_launch
 
 
 @pytest.fixture

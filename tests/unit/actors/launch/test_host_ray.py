@@ -16,7 +16,8 @@ from rayft.actors.launch.head_choice import other_hosts
 from rayft.actors.launch.head_probe import HeadAnswer, NoHead, obstacle, own_versions
 from rayft.actors.launch.head_tables import HeadTables
 from rayft.actors.launch.host_ray import HostRay
-from rayft.actors.launch.options import LaunchPlan, parse, plan_launch
+from rayft.actors.launch.options import parse
+from rayft.actors.launch.planning import LaunchPlan, plan_launch
 from rayft.cli.deployment.launcher_file import cluster_yaml
 
 GOOD = HeadAnswer("ours", own_versions())

@@ -34,7 +34,8 @@ from rayft.actors.database.storage.incarnations_file import LastSeen, StoredInca
 from rayft.actors.database.storage.start_records import store_name, store_refusal
 from rayft.actors.launch import host_start, ray_node
 from rayft.actors.launch.host_start import HostStart
-from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, plan_launch, read_options
+from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, read_options
+from rayft.actors.launch.planning import plan_launch
 from rayft.cli.launch_command import NextStart, Shutdown, _decide_start
 from rayft.cli.local_reports import local_reports
 from rayft.cli.refusal_command import forget_refusal

@@ -11,7 +11,8 @@ import pytest
 from rayft.actors.base.config import SEED_RAFT, ConfigurationError, local_coordination
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.launch.options import LaunchPlan, check, parse, plan_launch, read_options
+from rayft.actors.launch.options import parse, read_options
+from rayft.actors.launch.planning import LaunchPlan, check, plan_launch
 
 ROOT = Path(__file__).parents[4]
 SEED_RAFT_TEXT = (ROOT / "raft.json").read_text()
@@ -410,7 +411,7 @@ def test_arguments_of_the_process(here: Path, monkeypatch: pytest.MonkeyPatch) -
 
 def test_a_mistake_is_answered_before_anything_heavy_is_loaded(here: Path) -> None:
     code = (
-        "import sys, rayft.actors.launch.options; "
+        "import sys, rayft.actors.launch.planning; "
         "heavy = {'ray', 'numpy', 'neo4j', 'asyncio', 'rich', 'structlog'} & set(sys.modules); "
         "sys.exit(str(heavy) if heavy else 0)"
     )

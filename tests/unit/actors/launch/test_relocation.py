@@ -9,7 +9,8 @@ from rayft.actors.base.config import Member
 from rayft.actors.database.hosts.hint_files import remember_members
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.launch.options import parse, plan_launch
+from rayft.actors.launch.options import parse
+from rayft.actors.launch.planning import plan_launch
 from rayft.actors.launch.relocation import Relocation
 from rayft.actors.launch.supervisor import Supervisor
 

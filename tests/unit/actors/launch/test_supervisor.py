@@ -14,7 +14,8 @@ from rayft.actors.base.errors import DirectoryRefused, DirectoryUnfit, RayftErro
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.child import PROBE_SECONDS, Child
-from rayft.actors.launch.options import parse, plan_launch
+from rayft.actors.launch.options import parse
+from rayft.actors.launch.planning import plan_launch
 from rayft.actors.launch.supervisor import Supervisor
 
 ROOT = Path(__file__).parents[4]

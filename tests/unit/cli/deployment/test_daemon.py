@@ -15,7 +15,8 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.database.hosts.directories import REPORTS
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.database.storage.start_records import store_name
-from rayft.actors.launch.options import check, parse
+from rayft.actors.launch.options import parse
+from rayft.actors.launch.planning import check
 from rayft.cli.deployment import at_boot, daemon, last_start
 from rayft.cli.deployment.daemon import DaemonFiles, is_ray_stop
 from rayft.cli.stop_command import stop

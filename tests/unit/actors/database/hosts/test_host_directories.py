@@ -7,7 +7,8 @@ import pytest
 from rayft.actors.base.config import ConfigurationError, Member
 from rayft.actors.database.hosts.hint_files import remember_members
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.launch.options import plan_launch, read_options
+from rayft.actors.launch.options import read_options
+from rayft.actors.launch.planning import plan_launch
 
 
 def plan(root, server_id, *flags, size=3, host="db-{}"):

@@ -29,7 +29,8 @@ from rayft.actors.database.storage import disk
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.in_process.database import InProcessDatabase, OpenMode
 from rayft.actors.launch.in_process.server import InProcessServer
-from rayft.actors.launch.options import parse, plan_launch
+from rayft.actors.launch.options import parse
+from rayft.actors.launch.planning import plan_launch
 from rayft.actors.platform.process_memory import MeasuredMemory
 from tests.support.live_directory import remove_live_directory
 from tests.system.cluster.running import eventually

@@ -4,7 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from rayft.actors.launch.options import parse, plan_launch
+from rayft.actors.launch.options import parse
+from rayft.actors.launch.planning import plan_launch
 from rayft.actors.launch.supervisor import Supervisor
 
 
