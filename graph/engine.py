@@ -263,7 +263,7 @@ class Engine:
                 raise _not_for_engine(f"SHOW {show.upper()}")
             columns = schema_show.SHOW_COLUMNS[show]
             statement = show_query(
-                statement, columns, schema_show.SHOWN_COLUMNS.get(show, ()), text
+                statement, columns, schema_show.DEFAULT_COLUMNS.get(show, ()), text
             )
         if isinstance(statement, Query) and not is_optimized:
             statement = replace(statement, is_optimized=False)

@@ -70,13 +70,15 @@ def remove_folder(folder: Path) -> None:
 
     Raises ``OSError`` if it has other files, or is no folder.
     """
+    # A link, or a folder with files of ours, goes straight to ``rmdir``, which raises the error.
     if not (folder.is_symlink() or own_names(folder)):
         for name in filter(_DESCRIBING_NAME.fullmatch, os.listdir(folder)):
+            # The stray may be a folder or a file, so one of these two calls fails.
             shutil.rmtree(folder / name, ignore_errors=True)
             with suppress(OSError):
                 (folder / name).unlink()
         if os.listdir(folder):
-            return
+            return  # the remaining strays keep the folder, which is no error
     folder.rmdir()
 
 

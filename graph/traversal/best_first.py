@@ -9,6 +9,13 @@ the best one. The slack is exactly 0 along a best path, even with floats.
 
 With negative costs, as for the longest paths, the search runs in an acyclic graph of search states
 (``unfolding.py``).
+
+The entry point is ``CheapestFirst.search``. A ``PathSet`` describes the wanted paths: a subgraph,
+their sources, their ends and their lengths. A ``Fold`` has their costs: ``first`` for each source,
+``terms`` for each edge, and ``last`` for each end node. A path costs the sum of those that it uses.
+
+An *entry* is the index of an edge in the path set's subgraph. A *move* is the index of an edge in
+the searched graph, and follows one entry. The two differ only in a graph of search states.
 """
 
 from collections.abc import Iterator
@@ -30,11 +37,11 @@ from rayft.graph.values.vector import IntArray
 # its subgraph.
 _WORK_MAX = 1 << 18  # tuning only; tests vary it from 2_000 to 0
 _WORK_PER_ELEMENT = 16
-_WORK_PER_CHECK = 512
-_QUEUED_BYTES = 200
+_WORK_PER_CHECK = 512  # the steps between two checks of the time and memory limits
+_QUEUED_BYTES = 200  # the estimated size of an item in the queue, or of a partial path
 # The cost of one such step, in the units of ``limits.py``.
 _STEP_WORK = 2_000
-# Special moves in the queue that follow no edge: starting at a source, and ending the path.
+# In the queue, these take the place of an entry: starting at a source, and ending the path.
 _BEGIN = -1
 _FINISH = -2
 
@@ -67,7 +74,7 @@ class _Estimated(NamedTuple):
 
 
 class CheapestFirst:
-    """Yields paths in order of their total cost, skipping those with an infinite term.
+    """Yields paths in order of their total cost, skipping those with an infinite edge cost.
 
     The search ends at costs above ``ceiling``, which the caller may change while it iterates. It
     raises ``MustListError`` once its work far exceeds the size of the subgraph.
@@ -77,21 +84,28 @@ class CheapestFirst:
         self.ceiling = ceiling
 
     def search(self, paths: PathSet, costs: Fold) -> Iterator[RankedPath]:
+        """Yield the paths of ``paths``, the cheapest by ``costs`` first."""
         graph, starts, last, rest = _estimated(paths, costs)
         positions = graph.nodes.data
         offsets = graph.offsets.data
-        heads = graph.targets.data
+        targets = graph.targets.data
         entries = graph.relationships.data
-        terms = costs.terms.data
+        edge_costs = costs.terms.data
         estimates = rest.data
         hops = None if paths.maximum is None else paths.hops_to_ends().data
         trail = _Trail(paths)
         held = HeldMemory(paths.budget)
-        # A queue entry has the priority, a tie-breaker that prefers the newest entry, the partial
-        # path's label, the next move, and the node that this move reaches.
+        # An item of the queue is a partial path with one more edge. It is a tuple of:
+        # 1. the least total cost of a whole path that begins in this way;
+        # 2. a tie-breaker, which prefers the newest item;
+        # 3. the partial path's label, its number in ``trail``;
+        # 4. the entry of the further edge, or ``_BEGIN`` or ``_FINISH``;
+        # 5. the node that the path then has reached.
         firsts = zip((costs.first + rest.take(starts)).tolist(), starts.tolist(), strict=True)
         queue = [
-            (cost, at, at, _BEGIN, node) for at, (cost, node) in enumerate(firsts) if cost < inf
+            (cost, source, source, _BEGIN, node)
+            for source, (cost, node) in enumerate(firsts)
+            if cost < inf
         ]
         heapify(queue)
         work = checked = check_at = 0
@@ -105,24 +119,26 @@ class CheapestFirst:
                 held.resize(_QUEUED_BYTES * (len(queue) + trail.count))
                 if work > work_max:
                     raise MustListError
-            cost, _, before, entry, node = heappop(queue)
-            work += 1 + trail.go_to(before)
+            cost, _, parent_label, entry, node = heappop(queue)
+            work += 1 + trail.go_to(parent_label)
             if entry == _FINISH:
+                # Copying 8 edges of the result counts as one step of work.
                 work += len(trail.entries) // 8
                 yield RankedPath(cost, trail.origin, trail.entries.copy(), positions[node])
                 continue
-            label = before if entry == _BEGIN else trail.extend(entry)
+            label = parent_label if entry == _BEGIN else trail.extend(entry)
             length = len(trail.entries)
             estimate = estimates[node]
             # Queue each extension of the path, and then the choice of ending it here.
             for move in range(offsets[node], offsets[node + 1]):
                 work += 1
                 entry = entries[move]
-                head = heads[move]
-                slack = estimates[head] + terms[entry] - estimate
-                is_near = hops is None or length + hops[positions[head]] < (paths.maximum or 0)
+                target = targets[move]
+                slack = estimates[target] + edge_costs[entry] - estimate
+                # Whether an end is still within the maximum length of a path.
+                is_near = hops is None or length + hops[positions[target]] < (paths.maximum or 0)
                 if slack < inf and is_near and trail.allows(entry):
-                    heappush(queue, (cost + slack, -work, label, entry, head))
+                    heappush(queue, (cost + slack, -work, label, entry, target))
             if length >= paths.minimum and (slack := last.item(node) - estimate) < inf:
                 heappush(queue, (cost + slack, -work - 1, label, _FINISH, node))
 
@@ -187,7 +203,7 @@ class _Trail:
         self.origin, self._used = label, {self._marks[entry] for entry in self.entries}
         if self._paths.unique == "nodes":
             self._used.add(self._paths.sources.item(label))
-        return len(self.entries) // 4
+        return len(self.entries) // 4  # retracing 4 edges counts as one step
 
     def extend(self, entry: int) -> int:
         """Extend the current path by an edge, and return the new path's label."""
@@ -198,4 +214,5 @@ class _Trail:
         return self._label
 
     def allows(self, entry: int) -> bool:
+        """Whether the current path may take an edge without a forbidden repetition."""
         return self._may_repeat or self._marks[entry] not in self._used

@@ -1,6 +1,10 @@
 """Stores the earlier graph versions and journals that time-travel queries read.
 
 They stay in memory until a checkpoint has written them, and are then read from its files.
+
+A *root* is one whole version of a graph: a ``Root`` in memory, or a ``StoredRoot`` in a checkpoint.
+A *journal* has the writes that followed a retained root. Checkpoints store roots by graph number,
+so a journal is kept in the form of a root too. ``past.py`` decides what is kept, and for how long.
 """
 
 from rayft.actors.database.storage.roots import Changes, Roots, StoredRoot
@@ -19,9 +23,11 @@ class VersionStore:
         self.stored: Roots = {}  # the roots in the newest checkpoint
         # The roots changed since that checkpoint; None for a removed one.
         self.changes: dict[int, Root | StoredRoot | None] = {}
+        # The number of removals so far. It only rises, and so tells that history was discarded.
         self.removed_count = 0
 
     def get(self, number: int) -> Root | StoredRoot | None:
+        """The root with this graph number; None if there is none, or it was removed."""
         try:
             return self.changes[number]
         except KeyError:
@@ -37,6 +43,7 @@ class VersionStore:
     def set_saved(self, changes: Changes, stored: Roots) -> None:
         """Record that a checkpoint with ``changes`` was written, and has the roots ``stored``."""
         self.stored = stored
+        # Keep only the changes that were made while that checkpoint was being written.
         self.changes = {
             number: root
             for number, root in self.changes.items()

@@ -82,6 +82,8 @@ class ParallelTrial(Protocol):
 
 
 class _Flag:
+    """A boolean that can be passed as a callback, which returns its current value."""
+
     is_set = False
 
     def __call__(self) -> bool:
@@ -113,6 +115,7 @@ class GatherOperator(UnaryOperator):
     plan: Gather
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
+        # ``limited(0)`` drops the hint of a LIMIT, so the input expects to be read to its end.
         gathering = _Gathering(self, execution.limited(0))
         advice = execution.budget.advice
         # An operator that lists paths adds advice to timeout and memory errors. Here it runs in the
@@ -186,7 +189,8 @@ class _Gathering:
         self.shared: ParallelRun = execution.context.cache[ParallelRun]
         self.is_stopped = _Flag()  # tells all workers to stop
         self.shared.stops.append(self.is_stopped)
-        self._size = max(self.shared.queue.size, 1)
+        self._worker_count = max(self.shared.queue.size, 1)
+        # The ``Context.cache`` of each worker that is a thread of this process, by its name.
         self._caches: dict[str, dict[object, object]] = {}
         self._limits = structs.replace(
             self.shared.limits,
@@ -199,10 +203,11 @@ class _Gathering:
         )
         self._morsels: list[_GatherMorsel] = []  # the morsels whose rows have not been yielded yet
         # The number of morsels that workers have returned unfinished.
-        self._undone = 0
+        self._unfinished_count = 0
 
     @cached_property
     def task(self) -> Task:
+        """The task for workers in other processes. Each morsel fills in its own range of ids."""
         context = self._execution.context
         limits = self._limits
         return Task(
@@ -216,17 +221,21 @@ class _Gathering:
         )
 
     def new_run(self, worker: str) -> MorselRun:
+        """Prepare the run of one morsel on the thread ``worker``."""
         context = replace(self._execution.context, cache=self._caches.setdefault(worker, {}))
         return MorselRun(context, self._limits, is_profiled=self._execution.profile is not None)
 
     def rows(self) -> Iterator[Chunk]:
+        """Cut the ids into morsels, and yield their rows in order."""
         execution = self._execution
         plan = self._operator.plan
         shared = self.shared
         self._check_keys()
-        count = (_LINEAR_MORSELS if plan.is_linear else _OTHER_MORSELS) * self._size
+        count = (_LINEAR_MORSELS if plan.is_linear else _OTHER_MORSELS) * self._worker_count
         if shared.seconds:
-            count = min(count, max(int(shared.seconds / _MORSEL_SECONDS_MIN), 2 * self._size))
+            count = min(
+                count, max(int(shared.seconds / _MORSEL_SECONDS_MIN), 2 * self._worker_count)
+            )
         ranges = id_ranges(execution, plan.entity, plan.label, min(count, _MORSELS_MAX))
         morsels = [_GatherMorsel(self, ids) for ids in ranges]
         if shared.trial is not None:
@@ -279,9 +288,10 @@ class _Gathering:
         self.shared.workers_seconds += outcome.seconds
         if profile is not None:
             profile.add_morsel(self._operator.number, worker, outcome.seconds)
-            profile.add(
-                outcome.measured, 0 if worker in self._caches else self._operator.number + 1
-            )
+            # A profile numbers the operators of the plan. A thread of this process runs our own
+            # operators. Another process has only this gather's input, and numbers it from 0.
+            first_number = 0 if worker in self._caches else self._operator.number + 1
+            profile.add(outcome.measured, first_number)
         budget.charge(outcome.values_bytes)
         holdings = budget.holdings
         for chunk in outcome.rows:
@@ -328,9 +338,9 @@ class _Gathering:
         finally:
             budget.release(charged)
         outcome = needed.outcome()
-        self._undone += outcome is None
+        self._unfinished_count += outcome is None
         # Workers that keep returning morsels unfinished only waste time.
-        if self._undone > 2 * self._size:
+        if self._unfinished_count > 2 * self._worker_count:
             self.stop_workers()
         return outcome
 

@@ -36,7 +36,7 @@ from rayft.graph.cypher.syntax import Direction
 _CHOOSING = (p.SelectPaths, p.ShortestPath)
 
 
-class _OrderShows(Exception):
+class _OrderMatters(Exception):
     """Raised when the order of rows affects a value, or which rows are returned."""
 
 
@@ -45,7 +45,7 @@ def is_repeatable(plan: p.Plan) -> bool:
     try:
         # The first item says whether the result's rows are ordered.
         return _order(plan)[0]
-    except _OrderShows:
+    except _OrderMatters:
         return False
 
 
@@ -53,34 +53,38 @@ def _order(step: p.Plan) -> tuple[bool, Key]:
     """Return whether the output rows of ``step`` are ordered, and a key of them (None if unknown).
 
     Raises:
-        _OrderShows: the values or the choice of rows may depend on the chunks.
+        _OrderMatters: the values or the choice of rows may depend on the chunks.
     """
     below = step.input if isinstance(step, p.Step) else None
     inner_plans_ordered = [_order(child)[0] for child in p.children(step) if child is not below]
     # ``COLLECT { }`` or a pattern comprehension stores the order of its inner plan in a list.
     collects = isinstance(step, p.RollUp) and step.mode == "collect"
     if isinstance(step, _CHOOSING) or (collects and not all(inner_plans_ordered)):
-        raise _OrderShows
+        raise _OrderMatters
     # Of the leaves, only ``Argument``, the plan's input, counts as ordered. A UNION does not.
     if below is None:
         return isinstance(step, p.Argument), None
     is_ordered, key = _order(below)
     if isinstance(step, p.Aggregation):
         if not all(_is_exact(item, is_ordered) for item in step.aggregates):
-            raise _OrderShows
+            raise _OrderMatters
         # Without grouping keys there is one row. Otherwise the groups follow the input's order.
-        is_ordered = not step.keys or (is_ordered and not _may_be_stored(below, len(step.keys)))
+        is_ordered = not step.keys or (
+            is_ordered and not _may_use_stored_values(below, len(step.keys))
+        )
         return is_ordered, frozenset(name for name, _ in step.keys)
     if isinstance(step, p.Distinct):
-        return is_ordered and not _may_be_stored(below, len(step.names)), frozenset(step.names)
+        return is_ordered and not _may_use_stored_values(below, len(step.names)), frozenset(
+            step.names
+        )
     if isinstance(step, (p.Limit, p.Sort, p.Top)):
         sorted_by = set() if isinstance(step, p.Limit) else {name for name, _ in step.items}
         is_ordered |= key is not None and key <= sorted_by
         # A LIMIT or SKIP would choose different rows. After a plain sort, all rows are still there.
         if not is_ordered and not isinstance(step, p.Sort):
-            raise _OrderShows
+            raise _OrderMatters
         return is_ordered, key
-    return is_ordered and _keeps_order(step), _key_behind(step, key)
+    return is_ordered and _stays_ordered(step), _output_key(step, key)
 
 
 def _is_exact(item: p.AggregateItem, is_ordered: bool) -> bool:
@@ -94,7 +98,7 @@ def _is_exact(item: p.AggregateItem, is_ordered: bool) -> bool:
     return definition.ignores_order or (is_ordered and item.function == "collect")
 
 
-def _may_be_stored(below: p.Plan, keys: int) -> bool:
+def _may_use_stored_values(below: p.Plan, keys: int) -> bool:
     """Whether the store may supply a scan's distinct values directly, in a different order.
 
     That can happen for a grouping or DISTINCT with one key (``keys`` is their number) right above a
@@ -104,7 +108,7 @@ def _may_be_stored(below: p.Plan, keys: int) -> bool:
     return keys == 1 and isinstance(scan, (p.AllNodesScan, p.NodeLabelScan))
 
 
-def _keeps_order(step: p.Plan) -> bool:
+def _stays_ordered(step: p.Plan) -> bool:
     """Whether a step's output is ordered if its input is. Unknown steps are assumed to reorder."""
     if isinstance(step, p.Memoize):
         return _order(step.inner)[0]
@@ -128,13 +132,14 @@ def _keeps_order(step: p.Plan) -> bool:
     return isinstance(step, p.Unwind) or (keeps_order(step) and repeats_no_rows(step))
 
 
-def _key_behind(step: p.Plan, key: Key) -> Key:
+def _output_key(step: p.Plan, key: Key) -> Key:
     """Derive the key of a step's output from the ``key`` of its input.
 
     Unlike a unique key, it allows duplicates, provided that the whole rows are identical.
     """
     if isinstance(step, p.Project):
         # If the projection drops a column of the key, all of its columns together are still a key.
+        # ``key_behind`` gives the key under the names that its columns have after the step.
         return key_behind(key, step) or bound_by(step)
     # The key survives a step that neither multiplies rows nor overwrites one of its columns.
     return key if repeats_no_rows(step) and not (key and key & bound_by(step)) else None

@@ -9,6 +9,8 @@ not track, such as an index's last read, is null.
 
 The entry point is ``show_procedures``. ``SHOW_COLUMNS`` has the columns of each command, and a
 function such as ``_index_rows`` yields the values in the same order. To add a column, change both.
+Without YIELD, some commands show only their first columns. ``DEFAULT_COLUMNS`` has their number,
+which must grow if the new column is among them.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -148,8 +150,9 @@ SHOW_COLUMNS: dict[str, tuple[str, ...]] = {
     "edge types": ("edge types",),
     "dump": ("QUERY",),  # DUMP DATABASE
 }
-# The default columns of the commands that show only some columns without YIELD.
-SHOWN_COLUMNS = {
+# The columns that a command shows without YIELD: the first ``count`` of its ``SHOW_COLUMNS``. A
+# command that is missing here shows all.
+DEFAULT_COLUMNS = {
     what: SHOW_COLUMNS[what][:count]
     for what, count in {
         "indexes": 12,
@@ -162,7 +165,7 @@ SHOWN_COLUMNS = {
         "user defined functions": 3,
     }.items()
 }
-SHOWN_COLUMNS[CONSTRAINTS_25] = tuple(
+DEFAULT_COLUMNS[CONSTRAINTS_25] = tuple(
     name for name in SHOW_COLUMNS[CONSTRAINTS_25][:10] if name != "classification"
 )
 
@@ -205,6 +208,7 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
         "current graph type": lambda root: [
             (specification(root.constraints()), root.schema.is_closed, graph_type_statements(root))
         ],
+        # The arguments are the values of the column ``isBuiltIn`` whose rows are wanted.
         "functions": lambda root: function_rows(True, False),
         "built in functions": lambda root: function_rows(True),
         "user defined functions": lambda root: function_rows(False),
@@ -251,6 +255,7 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
             (name, each.writes, "", signature(each), False) for name, each in sorted(listed.items())
         ]
 
+    # A SHOW command is rewritten to a call of one of these names with "@".
     found = {f"@show {command}": procedure(command) for command in SHOW_COLUMNS}
     found |= {
         f"@given {command}": _gateway_rows_procedure(command) for command in server_tables.CHOSEN_BY

@@ -14,6 +14,9 @@ A *cell* is a type tag and a 64-bit value, which may be the number of a string o
 For example, if only the nodes 3 and 9,000 have the key number 40, then the chunks 0 and 2 have one
 cell each, ``total(40)`` is 2, and ``listed(40).ids`` is ``[3, 9000]``. ``tables.py`` decides which
 names are stored here.
+
+Versions of a graph (*roots*) share chunks. An *epoch* is a root's token of ownership: a chunk with
+the root's current epoch is changed in place, and any other is copied first.
 """
 
 from array import array
@@ -73,6 +76,10 @@ class SparseCells(TaggedCells):
     """Stores the cells of rare keys or labels (*names*). Each chunk is copied on write.
 
     ``totals`` counts the cells of each name, in pages of ``PAGE_NAMES`` counters.
+
+    The base class manages the heap. ``counts`` has the number of cells with each tag, and ``_lost``
+    that of dropped references to the heap. ``_count_change`` updates both for one write. ``_sweep``
+    rebuilds a heap that is mostly garbage, for which it calls ``_all_cells`` and ``_renumber``.
     """
 
     def __init__(self, epoch: Epoch) -> None:
@@ -81,11 +88,12 @@ class SparseCells(TaggedCells):
         # This may also be a lazily loaded mapping from ``stored/chunk_directories.py``.
         self.chunks: dict[int, SparseChunk] | ChunkMap[SparseChunk] = {}
         self.totals: dict[int, array[int]] = {}
-        self._own_pages: set[int] = set()
+        self._own_pages: set[int] = set()  # the pages of ``totals`` that no other root shares
         # Maps a key or label id to (cached list of its cells, chunks for which that list is stale).
         self._cached_lists: dict[int, tuple[CellList, frozenset[int]]] = {}
 
     def copy(self, epoch: Epoch) -> SparseCells:
+        """Return a copy for the root with ``epoch``, which shares the chunks and the heap."""
         duplicate = SparseCells.__new__(SparseCells)
         duplicate._share_heap(self)
         duplicate.epoch = epoch
@@ -304,14 +312,17 @@ class SparseCells(TaggedCells):
                 self._cached_lists[name] = cell_list, stale_chunks | {number}
 
     def _all_cells(self) -> Iterator[tuple[TagArray, IntArray]]:
+        """Yield the tags and the cell values of each chunk."""
         for chunk in list(self.chunks.values()):
             arrays = chunk.arrays()
             yield arrays.tags, arrays.cells
 
     def _renumber(self, numbers: IntArray) -> None:
+        """Point the cells at a rebuilt heap, in which the old value ``n`` is ``numbers[n]``."""
         self._cached_lists = {}
         for number, chunk in list(self.chunks.items()):
             arrays = chunk.arrays()
+            # Strings and objects have the highest tags, and only they lie in the heap.
             rows = np.flatnonzero(arrays.tags >= STRING)
             cells = arrays.cells.copy()
             # A cell overwritten by an edit may still refer to the old heap.

@@ -17,6 +17,9 @@ all are live. ``key + END`` is greater than all entries with that key.
 For example, ``SET n.age = 31`` on node 7, whose age was 30, makes the new version
 ``entries.without_one(key_30, 7).with_one(key_31, 7)``. Queries call ``ids_with`` or ``lookup`` for
 equality, and ``walk`` or ``pages`` for a range.
+
+An index may turn out to disagree with its graph, and is then rebuilt (``range_building.py``). That
+concerns all versions that were derived from one another, so they share one mutable ``Lineage``.
 """
 
 import heapq
@@ -68,7 +71,8 @@ class MissingEntryError(Exception):
 class Doubt:
     """A mark that an index's entries must be compared with their graph before they are used.
 
-    Graphs that were opened from equal data may share one mark.
+    For example, an index of date-times gets one when the rules of time zones have changed. Graphs
+    that were opened from equal data may share one mark. ``is_cleared`` spares the others the check.
     """
 
     is_cleared = False
@@ -80,11 +84,13 @@ class Lineage:
     __slots__ = ("doubt", "duplicates", "is_rebuilt", "is_wrong", "replacement")
 
     def __init__(self) -> None:
-        self.is_wrong = False  # some of them have disagreed with their graph
-        self.doubt: Doubt | None = None  # they are compared with their graph before the next use
-        self.is_rebuilt = False  # they have replaced wrong ones, which nobody has reported yet
+        self.is_wrong = False  # whether a version has disagreed with its graph
+        self.doubt: Doubt | None = None  # if set, a version is checked before its next use
+        # Whether these entries were built to replace wrong ones, and that is not yet reported.
+        self.is_rebuilt = False
         self.duplicates: tuple[bytes, ...] = ()  # keys that have broken a uniqueness constraint
-        # The pieces of the last root that has replaced wrong entries, and its new entries.
+        # The latest rebuild of these wrong entries: (the structures of the root from which it was
+        # built, the new entries). Another root with the very same structures reuses the entries.
         self.replacement: tuple[tuple[object, ...], SortedEntries] | None = None
 
 
@@ -336,6 +342,7 @@ class SortedEntries:
                 size = next(sizes)
                 if size > 2 * _FEW_ENTRIES:
                     break
+            # The last entry that was yielded, without its padding. No entry ends in a zero byte.
             last = page[-1][0].rstrip(b"\0")
             low, high = (low, last) if descending else (last + END, high)
         live_runs = [
@@ -450,6 +457,7 @@ def _runs_of(entries: list[bytes]) -> Iterable[IndexRun]:
     if not entries:
         return ()
     ids = np.frombuffer(b"".join([entry[-ID_BYTES:] for entry in entries]), dtype=">i8")
+    # An entry stores its id as ``2 * id + 1``, so that it never ends in a zero byte.
     owners = ids.astype(np.int64) >> 1
     return [IndexRun(array, owners[rows]) for _, rows, array in by_width_class(entries)]
 

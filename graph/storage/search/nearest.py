@@ -7,14 +7,23 @@ three steps, each of which costs more for a vector than the one before:
 2. The vectors with the lowest coarse bounds get a fine bound.
 3. Those with the lowest fine bounds are read from the root, and scored exactly.
 
-The search ends when no bound is left below the distance of the worst hit. So difficult data and
-selective filters cost time, and not recall. Step 3 applies filters and the user's rights.
+These steps repeat until no bound is left below the distance of the worst hit. Step 3 applies
+filters and the user's rights, so a selective filter makes the search go on for longer.
+
+The search of a small index is exact. That of a large one may miss a hit, for two reasons:
+
+* Its segments are *coded*: they store a few bits of each vector (its *code*), which give only
+  statistical bounds. ``margin`` is their safety margin, in standard deviations.
+* Its vectors are clustered into *inverted lists*. Each *round* runs the three steps on further
+  lists, the nearest first. The remaining lists are skipped once a round has found hardly any
+  candidates, which is a heuristic (``list_probes.py``). A *probe* tracks the lists read so far.
 
 No bound can tell equally distant vectors apart. So of many copies of a vector, only those with the
 lowest ids reach step 2. And once a search has scored many vectors, it skips those that could beat
 its worst hit only by a rounding error.
 
-A large index repeats these steps for more and more of its inverted lists (``list_probes.py``).
+A vector's *checksum* comes from its segment, and only lets the root read that vector faster. Its
+*fingerprint* serves to find copies: vectors with one fingerprint are equally far from the query.
 
 A *root* is one version of the graph, and a *segment* is an immutable part of its vector index. The
 entry points are ``nearest`` and ``nearest_among``.
@@ -46,10 +55,10 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 Keep = Callable[[IntArray], BoolArray]
 
-# The first round computes fine bounds for about ``_FIRST_ROUND_ROWS`` vectors. Each later round
-# takes ``_ROUND_GROWTH`` times as many.
-_FIRST_ROUND_ROWS: Final = 128
-_ROUND_GROWTH: Final = 32
+# Within a round, the first pass computes fine bounds for about ``_FIRST_PASS_ROWS`` vectors. Each
+# later pass takes ``_PASS_GROWTH`` times as many.
+_FIRST_PASS_ROWS: Final = 128
+_PASS_GROWTH: Final = 32
 # The first batch of exact scoring has spare vectors beyond the wanted hits, because a second batch
 # costs as much as about 50 vectors. Bounds from codes are looser than those of plain segments, and
 # need more spare vectors. Later batches double in size, up to ``_SCORED_ROWS_MAX``.
@@ -153,7 +162,9 @@ class _TopHitsSearch:
     def run(self, among: IntArray | None) -> tuple[IntArray, Floats]:
         """Return the hits and their scores, which go from 0 to 1 as in Neo4j."""
         wanted = self._count
-        # This loop repeats only after a damaged segment, which the next attempt rebuilds.
+        # This is a retry loop, and ``wanted`` never changes: with 0, there is nothing to search.
+        # An attempt that succeeds ends it by ``break``. One that meets a damaged segment drops its
+        # hits, and the next attempt rebuilds that segment.
         while wanted:
             with suppress(DamagedSegmentError), np.errstate(all="ignore"):
                 if among is not None and len(among) <= BATCH_ROWS:
@@ -165,6 +176,7 @@ class _TopHitsSearch:
             self._scored_rows = 0
         ids = self._ids[:wanted]
         distances = self._distances[:wanted]
+        # Between unit vectors, the squared distance goes from 0 to 4.
         if self._index.cosine:
             return ids, (1 - distances / 4).astype(np.float32)
         return ids, (1 / (1 + distances.astype(np.float32))).astype(np.float32)
@@ -183,9 +195,12 @@ class _TopHitsSearch:
         if size > _SHORT_SEARCH_ROWS_MAX:
             self._before_long_step()
         queried = QueriedSegments(live_segments, self._vector, is_cosine=self._index.cosine)
+        # ``bodies`` has the codes of the coded segments, so it is empty if all are plain.
         self._spare_rows = _CODED_SPARE_ROWS if queried.bodies else _PLAIN_SPARE_ROWS
         if among is None:
             margin = self._index.margin(size)
+            # ``effort`` comes from the index's options, and scales the first round's lists.
+            # ``scanned`` are the rows that are searched at once, without a probe.
             probes, scanned = plan_probes(queried, self._index.effort)
         else:
             rows = [
@@ -222,6 +237,7 @@ class _TopHitsSearch:
         had_candidates = (
             self._worst_hit_distance == inf or candidates > _LATE_CANDIDATES_PER_HIT * self._count
         )
+        # Each probe gets the part of the coarse bounds that belongs to its own lists.
         cuts = [bounds.starts[number] for number in accumulate(map(len, probed), initial=0)]
         return [
             probe
@@ -231,13 +247,13 @@ class _TopHitsSearch:
 
     def _search_rows(self, bounds: DistanceBounds) -> list[Floats]:
         """Refine the lowest coarse bounds and score the best vectors. Returns the fine bounds."""
-        # Each round handles the vectors whose coarse bounds lie above ``handled_up_to``, up to
-        # ``limit``.
+        # Each pass handles the vectors whose coarse bounds lie above ``handled_up_to``, up to
+        # ``limit``, which is about the ``rank``-th lowest coarse bound.
         handled_up_to = -inf
-        rank = _FIRST_ROUND_ROWS + 4 * self._count
+        rank = _FIRST_PASS_ROWS + 4 * self._count
         all_fine = []
         if self._worst_hit_distance < inf:
-            rank *= _ROUND_GROWTH
+            rank *= _PASS_GROWTH
         while handled_up_to < self._bound_max:
             self._check()
             limit = min(bounds.of_rank(rank), self._bound_max)
@@ -249,7 +265,7 @@ class _TopHitsSearch:
             self._score_promising(ids, checksums, fine)
             all_fine.append(fine)
             handled_up_to = max(handled_up_to, limit)
-            rank = rank * _ROUND_GROWTH
+            rank = rank * _PASS_GROWTH
         return all_fine
 
     def _mask_without_copies(self, ids: IntArray, fingerprints: IntArray) -> BoolArray:

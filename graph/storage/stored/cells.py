@@ -11,6 +11,10 @@ directory block (``base/blocks.py``). It has no field names, so each ``open_`` f
 the order in which its ``write_`` function writes. Functions that return ``Steps`` are generators,
 which yield wherever they may be paused.
 
+Versions of a graph that are opened from the same blocks share their loaded chunks. Equal bytes are
+not enough for that: the chunks must also have the same *kind*, a key that says what they store,
+such as ``("label", "Person")``. A ``packing`` maps entity ids to the positions of their cells.
+
 ``stored/roots.py`` calls ``write_cells`` for a checkpoint, ``adopt_cells`` after it, and
 ``open_cells`` to load one. The order in ``top`` is::
 
@@ -81,7 +85,8 @@ def _uses_heap(cells: TaggedCells) -> bool:
 def write_cells(root: RootState, sink: Sink, top: DirectoryWriter, *, narrows: bool) -> Steps[None]:
     """Write a root's cells to ``sink``, and list them in the directory ``top``.
 
-    The root must not change meanwhile. ``narrows`` allows narrow blocks of the relationship table.
+    The root must not change meanwhile. With ``narrows``, a block of the relationship table takes
+    half the bytes if its types fit into 16 bits and its node ids into 32.
     """
     yield from write_chunks(root.alive, sink, top)
     yield from write_chunks(root.table, sink, top, narrows=narrows)
@@ -103,6 +108,8 @@ def write_array(dense: Chunked, sink: Sink, top: DirectoryWriter) -> Steps[None]
 
 def _write_heap(cells: TaggedCells, sink: Sink, top: DirectoryWriter) -> Steps[None]:
     """Write the tag counts and garbage counters of ``cells``, and their heap if it is used."""
+    # Tag 0 is NULL, which is not counted. ``suspicion`` is two numbers that estimate the heap's
+    # garbage: the references dropped since the last scan for garbage, and the heap's size then.
     top.numbers(*cells.counts[1:], *cells.suspicion)
     if _uses_heap(cells):
         top.directories.append((yield from write_heap(cells.heap, sink)))
@@ -149,8 +156,8 @@ def open_cells(root: RootState, top: DirectoryReader) -> None:
 
 def open_entities(root: RootState, top: DirectoryReader, *, of_nodes: bool) -> None:
     """Open the bitmap of the nodes that exist, or the relationship table."""
-    # Roots share a chunk only if they pass the same last argument to ``open_chunks``. The data
-    # cached with a chunk depends on the names of labels and types, or on the heap.
+    # The last argument is the chunks' kind. That of the relationship table includes the names of
+    # all types, because the data cached with its chunks depends on them.
     if of_nodes:
         open_chunks(root.alive, top, root.alive.packing, ("label", None))
     else:
@@ -171,6 +178,7 @@ def open_array(
         dense.count = count
         open_chunks(dense, top, table.packing, ("label", root.label_names.names[name]))
     else:
+        # The second item tells a property of nodes from one of relationships with the same key.
         kind = "column", table is root.node_columns, root.key_names.names[name]
         open_chunks(dense, top, table.packing, kind, _open_heap(dense, top))
 
@@ -202,7 +210,7 @@ def _open_sparse(root: RootState, table: CellTable[Any], top: DirectoryReader) -
         if len(page) != PAGE_NAMES or number * PAGE_NAMES >= len(names):
             raise block.malformed()
         sparse.totals[number] = page
-    # Roots share a loaded chunk only if they pass the same ``kind``.
+    # The kind has all label names for labels, and otherwise whether the properties are of nodes.
     kind = "sparse", repr(list(names.names)) if is_labels else table is root.node_columns
     open_directories(sparse, "chunks", _SparseChunkFactory(kind, heap), top, table.packing)
 
@@ -221,6 +229,7 @@ class _SparseChunkFactory(NamedTuple):
             raise CorruptionError("the stored graph has a chunk whose list of edits is malformed")
         if blocks:
             block, cell_count = blocks[0]  # a sparse chunk has at most one block
+            # ``extent`` is the block's location. Only rows from that very object are shared.
             key = "rows", blocks[0], id(block.extent)
             rows = shared.get_or_make(key, partial(SparseRows.in_block, block, cell_count))
         size = int.from_bytes(patch[:8], "little") if patch else rows.size
