@@ -7,6 +7,9 @@ which have no port for the bridge, depend on the first one's head.
 The *head* is the Ray node that holds a Ray cluster's metadata. It keeps its *tables* on disk, so
 that it can resume that cluster after a restart (``head_tables.py``). ``HeadChoice.head`` is the
 other host whose head this one joins, or None if this host is a head itself.
+
+The command calls ``choose`` and then ``start``. For example, server 3 probes the hosts of servers 1
+and 2, and joins a usable head among them. If there is none, it runs *apart*, as its own head.
 """
 
 import hashlib
@@ -80,12 +83,14 @@ class HostRay:
         self._member = self._server.member
         self._is_member = is_member(self._server.directory, self._member.server_id)
         self._is_first = self._member == plan.coordination.members[0]
+        # Only a server with a channel port can reach peers in other Ray clusters.
         self._has_bridge = bool(self._server.channel_port)
         listed = plan.coordination.members if self._has_bridge else plan.coordination.members[:1]
         self.relocation = Relocation(self._server.directory, self._member)
         # A directory that has moved may be a copy, and must not call the members of its log.
         has_stayed = self._is_member and not self.relocation.has_moved
         known = known_members(self._server.directory) if has_stayed else []
+        # The other hosts that may have a head: the listed ones, and the recorded members.
         self._others = other_hosts(self._member, listed, known if self._has_bridge else [])
         self._choice = HeadChoice(None)
         self._head_address = ""  # resolved once, because Ray does not follow a name that moves
@@ -188,7 +193,7 @@ class HostRay:
         if not lower_ids:
             return HeadChoice(None)
         deadline = time.monotonic() + seconds
-        is_last = not seconds
+        is_last_round = not seconds
         is_announced = False
         while True:
             with ThreadPoolExecutor(PROBES_AT_ONCE) as pool:
@@ -200,10 +205,10 @@ class HostRay:
             if set(answers.values()) != {NoHead.SILENT}:
                 self._check_may_be_apart(choice, is_refused=NoHead.TOKEN in answers.values())
                 return choice
-            if is_last:
+            if is_last_round:
                 return choice
             # A server starts after its head, so one more probe finds the head of one that runs.
-            if is_last := time.monotonic() >= deadline or self._is_any_serving():
+            if is_last_round := time.monotonic() >= deadline or self._is_any_serving():
                 continue
             if not is_announced:
                 first = lower_ids[0]
@@ -216,6 +221,7 @@ class HostRay:
                 return choice
 
     def _is_any_serving(self) -> bool:
+        """Whether the server of any other host answers."""
         return any(self._statuses(self._others))
 
     def _check_may_be_apart(self, choice: HeadChoice, *, is_refused: bool) -> None:
@@ -263,6 +269,7 @@ class HostRay:
         return HeadTables.of(root, self._member.server_id, settings, is_first=self._is_first)
 
     def _keep_token(self) -> None:
+        """Store Ray's token for this host's later starts, unless that is done already."""
         if not self._has_kept_token:
             keep_token(self._plan.durability_directory)
             self._has_kept_token = True
@@ -286,9 +293,9 @@ class HostRay:
 
     def _keep_noting(self, tables: HeadTables) -> None:
         """Record the Ray cluster's actors beside the head's tables, until the command stops."""
-        is_last = False
-        while not is_last:
-            is_last = self._stopped.wait(NOTE_SECONDS)
+        is_last_round = False
+        while not is_last_round:
+            is_last_round = self._stopped.wait(NOTE_SECONDS)
             is_known = self._cluster or self._is_head_usable()
             if is_known and ray.is_initialized() and (names := actor_names()) is not None:
                 tables.record(self._cluster, self._head_port, names)
@@ -325,6 +332,7 @@ class HostRay:
 
 
 def _probe(member: Member) -> HeadAnswer | NoHead:
+    """Ask for a Ray head at a member's RPC port."""
     try:
         return probe_head(ray_node.node_address(member.host), member.rpc_port)
     except RayftError:  # the host's name is unknown

@@ -7,6 +7,11 @@ that boot together learn of one another's data, and an empty host hears from mem
 lacks. A host that is refused keeps that port and goes on reporting, so that its data is never
 overlooked. Servers on loopback addresses have no such port, and decide from their directories
 alone.
+
+The command calls ``wait`` before Ray starts, ``confirm`` afterwards, and ``close`` to free the
+port. Each round of ``_decide`` is a *survey*, which asks all peers for their reports, followed by a
+decision: ``Start``, ``Wait``, ``AskLeader`` (for a new server id) or ``Refuse``. A host is *empty*
+if it has no data of a cluster. Its *holders* are the peers at which it has found data meanwhile.
 """
 
 import os
@@ -184,6 +189,7 @@ class HostStart:
         return structs.replace(host, holders=holders)
 
     def _own_report(self, with_logs: bool) -> HostReport:
+        """The answer to a peer that calls this host."""
         host, decision = self._decided
         report = own_report(host, decision)
         if not with_logs:
@@ -241,6 +247,7 @@ class HostStart:
         return True
 
     def _report_once(self, line: str) -> None:
+        """Print a line for the operator, unless it is empty or repeats the last one."""
         if line not in ("", self._reported):
             self._reported = line
             self._report(line)
@@ -282,6 +289,7 @@ class HostStart:
         return True
 
     def _survey(self, host: Host, seconds: float) -> list[HostReport]:
+        """Collect the peers' reports. A caller that was rejected counts as a closed peer."""
         if self._report_listener is None:
             return survey(self._plan, host, (), seconds)
         peers = survey(self._plan, host, self._report_listener.callers, seconds)
@@ -320,5 +328,6 @@ class HostStart:
 
 
 def _has_data(host: Host) -> bool:
+    """Whether the host's own server has been part of a cluster."""
     directory = current_directory(host)
     return directory is not None and directory.has_data

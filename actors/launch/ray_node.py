@@ -10,7 +10,10 @@ Everything that starts, joins or stops Ray is here, with the settings that a dat
 Ray replaces 127.0.0.1 by the machine's outward address when it starts. That is switched off for an
 embedded instance; nodes of a cluster on loopback addresses use 127.0.0.2, which Ray leaves alone.
 
-Ray's *head* is the node that runs its GCS, the store of the cluster's metadata (its *tables*).
+Ray's *head* is the node that runs its GCS, the store of the cluster's metadata (its *tables*). A
+*driver* is a program that is connected to Ray, as the ``rayft`` command is. There are three ways
+in: ``start_embedded`` for a private Ray on one machine, ``connect_ray`` for a Ray cluster that
+exists, and ``RayNode.start`` for one host of several.
 """
 
 import json
@@ -64,6 +67,7 @@ OWN_NAME_SECONDS_MAX = 300.0
 # return the old address.
 _own_addresses: dict[str, str] = {}
 
+# The environment variables for every Ray that runs the database.
 _COMMON = {
     "RAY_memory_monitor_refresh_ms": "0",
     # Ray runs its workers at niceness 15; a database is no background job.
@@ -100,6 +104,7 @@ _WORKERS_ON_DEMAND = {"RAY_enable_worker_prestart": "0", "RAY_prestart_worker_fi
 # Ray cannot disable its reconnect timeout (32 bits unsigned, in seconds) or its failure threshold
 # (64 bits, in health checks at least 3 s apart). This value makes both 68 years or more.
 _NEVER = str(2**31 - 1)
+# The settings with which a node survives a long absence of its head.
 _PATIENT = {
     # After this many seconds without contact to the head, a host exits with all its servers.
     "RAY_gcs_rpc_server_reconnect_timeout_s": _NEVER,
@@ -303,6 +308,7 @@ class RayNode:
 
     @staticmethod
     def _start(member: Member, head: Member, gcs_directory: Path, has_bridge: bool) -> RayNode:
+        """Make one attempt to start the node. Raises ``_TooSlow`` if another may succeed."""
         environment = {**_CALM, **os.environ, **_COMMON, **_PATIENT, **_WORKERS_ON_DEMAND}
         # Without this setting, a node on macOS cannot join a head.
         environment["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "1"
@@ -451,6 +457,7 @@ def check_own_address(member: Member) -> None:
 
 
 def _can_bind(address: str) -> bool:
+    """Whether an IP address belongs to this host, which shows in that it can be bound."""
     try:
         with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) as probe:
             probe.bind((address, 0))
@@ -467,12 +474,14 @@ def _temporary_place() -> Path:
 
 
 def _has_room(directory: Path) -> bool:
+    """Whether a directory's file system has enough free bytes and inodes for Ray's files."""
     usage = os.statvfs(directory)
     has_inodes = not usage.f_files or usage.f_favail >= TEMPORARY_FILES_MIN
     return has_inodes and usage.f_bavail * usage.f_frsize >= TEMPORARY_BYTES_MIN
 
 
 def _command(member: Member, head: Member, temporary: Path, mark: str) -> list[str]:
+    """The ``ray start`` command line for the node of ``member``, which may be the head."""
     command = [
         sys.executable,
         "-P",  # import no modules from the working directory
@@ -532,6 +541,7 @@ def address_of(host: str) -> str:
 
 
 def _addresses(host: str) -> list[str]:
+    """Resolve a host name to its IP addresses. Raises ``RayftError``."""
     try:
         entries = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except OSError as error:

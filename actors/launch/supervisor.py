@@ -19,7 +19,13 @@ re-executes the command, which picks up a newly installed version. Nothing is st
 until that start has been rehearsed (``start_check.py``).
 
 A *child* is one server or gateway process (``child.py``). A *sibling* is a further process of a
-gateway. A *maker* is ``_new_server`` or ``_new_gateway``.
+gateway. A *maker* is ``_new_server`` or ``_new_gateway``. To *adopt* a child is to begin watching
+it. An ``Introduction`` tells the others who a child is, and how to reach it. A *place* is a
+server's host:rpc_port. A *renewal* is a restart of the whole command, with a new Ray node. Ray's
+*head* is the node with the Ray cluster's metadata, without which no actor can be created.
+
+The command calls ``start``, then ``run`` until it is to end, and then ``stop``. When a child dies,
+``run`` calls ``_ended``, which leads to ``_replace`` and, in a background thread, ``_make_again``.
 """
 
 import os
@@ -143,24 +149,27 @@ class Supervisor:
         self._plan = plan
         self._nodes = nodes
         self._report = report
-        self._pid = os.getpid() if local else 0
-        self._command = secrets.token_hex(8)  # see ``Introduction.command``
+        self._pid = os.getpid() if local else 0  # 0 also means that the children are remote
+        self._command = secrets.token_hex(8)  # a random id of this run, given to each child
         self._ground = ground
         self._host = host
         self._head = host.head if host else None  # actors cannot start without Ray's head
         self._newest_actor = ""  # the name of the last child that was created
+        # The endpoints at which this host has found data while it was itself empty.
         self._holders = " ".join(known_holders(plan.durability_directory))
         self._host_report: dict[str, str] = {}  # as last sent to the servers
-        self._reporting = threading.Lock()
-        self._servers: dict[int, Child] = {}
+        self._reporting = threading.Lock()  # held while the host's report is sent
+        self._servers: dict[int, Child] = {}  # those of the first Raft group, by server id
         self._gateways: dict[tuple[int, int], Child] = {}  # by server id and process number
         # The servers outside the first Raft group, by (server id, group).
         self._additional: dict[tuple[int, int], Child] = {}
         # The keys of ``_additional``, plus those of servers that are starting or retired.
         self._launched: set[tuple[int, int]] = set()
+        # The plan of each first-group server, by id. Each stands for one host of the catalog.
         self._hosts = {server.member.server_id: server for server in plan.servers}
         self._catalog = NO_GROUPS  # the newest catalog of Raft groups among this command's hosts
         has_data = partial(is_member, plan.servers[0].directory, plan.servers[0].member.server_id)
+        # Finds and remembers the servers and gateways that other commands have started.
         self._neighbours = Discovery(
             self._introductions, report, _endpoint_of(plan), plan.peer_ports(), has_data
         )
@@ -189,6 +198,7 @@ class Supervisor:
         self.is_renewal_requested = False  # whether an operator has asked for that
         self._declined_restarts = 0
         self.cut_off = False  # whether the command stops while Ray's head is of no use
+        # Guards the tables of children, ``_pending``, ``_unborn`` and ``_threads``.
         self._lock = threading.Lock()
         # Additional gateway processes start one at a time. Otherwise a starting server would queue
         # behind them in Ray.
@@ -200,6 +210,7 @@ class Supervisor:
         self._renewals = self._new_renewals(start_check) if start_check else None
 
     def _new_renewals(self, start_check: StartCheck) -> Renewals:
+        """Create the object that decides when this host may restart by itself."""
         bolt = self._plan.bolt
         return Renewals(
             self._plan.servers[0].member.server_id,
@@ -249,6 +260,7 @@ class Supervisor:
             raise (errors or refusals)[0]
         for refusal in refusals:
             self._report(f"warning: {refusal}")
+        # A server that was removed from the cluster keeps no gateway.
         for server_id in self.exit_reasons:
             for gateway in self._take_gateways(server_id):
                 ray.kill(gateway.introduction.handle)
@@ -270,8 +282,10 @@ class Supervisor:
         It also returns when the Ray node has ended. ``leader`` is the (leader, term) pair that was
         last reported to the operator.
         """
-        next_look = 0.0
+        next_poll_at = 0.0
         while not self.stopping.is_set() and self._ground():
+            # Each child has a Ray call that returns when it ends, and a server has another that
+            # returns when it is asked to restart. Wait for the first of all these calls.
             children = {call: c for c in self._children() for call in (c.watch, c.restart) if call}
             if not self.serves:
                 return  # all servers have stopped permanently
@@ -287,13 +301,14 @@ class Supervisor:
                 elif reference is child.watch:
                     self._ended(child)
             self._follow_catalog()
-            if time.monotonic() < next_look:
+            if time.monotonic() < next_poll_at:
                 continue
-            next_look = time.monotonic() + LEADER_SECONDS
+            next_poll_at = time.monotonic() + LEADER_SECONDS
             self._kill_stalled_gateways(time.monotonic())
             leader = self._report_leader(leader)
             self.report_notice()
             self._report_host()
+            # This command runs the whole cluster, so it also starts the servers that are added.
             if not self._search:
                 self._start_wanted(leader[0])
 
@@ -368,6 +383,7 @@ class Supervisor:
             self._additional.clear()
             self._servers.clear()
             self._gateways.clear()
+        # A renewal without a running server is to get a dead server back.
         is_urgent = self.renewal and not servers
         patience = GATEWAY_STOP_SECONDS_MAX_URGENT if is_urgent else GATEWAY_STOP_SECONDS_MAX
         _end(servers, gateways, politely=self._search, gateway_seconds=patience)
@@ -568,11 +584,7 @@ class Supervisor:
         with self._lock:
             tables = self._servers, self._additional, self._gateways
             others = [child.introduction for table in tables for child in table.values()]
-            others = [
-                other_child
-                for other_child in others
-                if self._key(other_child) != self._key(introduction)
-            ]
+            others = [one for one in others if self._key(one) != self._key(introduction)]
             child = Child(plan, introduction, process_of(introduction) if self._pid else None)
             child.begin_watch()
             if plan.group:
@@ -596,6 +608,7 @@ class Supervisor:
             self._send_host_report(again=again)
 
     def _send_host_report(self, *, again: bool) -> None:
+        """Build the host's report and send it. In its flags, an empty string means no."""
         report = self._member_watch.items
         if self._host is not None:
             report = report | self._host.facts()
@@ -621,6 +634,7 @@ class Supervisor:
         try:
             exit_reason = ray.get(child.watch, timeout=1)
         except RayError:
+            # The watch call has failed, but the child may only be unreachable.
             child.watch = child.restart = None
             self._in_background(self._keep_or_replace, child)
             return
@@ -637,6 +651,7 @@ class Supervisor:
             self._replace(child)
 
     def _kill_stalled_gateways(self, now: float) -> None:
+        """Kill each gateway process whose event loop has stopped answering probes."""
         for (server_id, _), child in list(self._gateways.items()):
             if child.is_stalled(now):
                 self._report(f"{child.name} does not answer, and is ended")
@@ -698,6 +713,7 @@ class Supervisor:
         try:
             self._try_to_make(maker, plan, wait)
         finally:
+            # The attempts are over, so withdraw any request for a new Ray node.
             self._want_new_node(maker, plan, "")
             if maker == self._new_server and not plan.group:
                 self._starting.discard(plan.member.server_id)
@@ -768,6 +784,7 @@ class Supervisor:
         repairs[maker, plan.group] = reason
 
     def _await_renewal(self, renewals: Renewals) -> None:
+        """Wait until this host needs a restart and may safely have it, and then begin it."""
         if reason := renewals.wait():
             self._renew_node(reason)
 
@@ -906,6 +923,7 @@ class Supervisor:
             if status is None:
                 continue
             self._record_members(status)
+            # A replacement has another id than the file lists, so a difference is expected.
             if plan.cluster_size:
                 continue
             members = {server_id for server_id, _, _ in status["members"]}
@@ -950,6 +968,7 @@ class Supervisor:
             return None
 
     def _start_added(self, plan: ServerPlan) -> None:
+        """Start the server and the gateway that ADD SERVER has asked for."""
         server_id = plan.member.server_id
         try:
             self._new_server(plan)
@@ -974,7 +993,7 @@ class Supervisor:
             while not self.stopping.wait(SEARCH_SECONDS):
                 if time.monotonic() >= due or self._misses_additional_servers():
                     break
-            else:
+            else:  # the wait has ended because the command stops
                 return
             self._find_others(ask_ray=self._head is None or not self._head.look())
             for plan in self._plan.servers:

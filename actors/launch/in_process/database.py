@@ -5,6 +5,9 @@ half done. The directory stays locked until no thread writes to it any more.
 
 A *handle* is the object that ``rayft.open`` returns. Each handle's connection pool is a *user* of
 the database, which closes when it has no user left.
+
+``open`` starts that thread, which runs ``_live``: it locks the directory and starts the server and
+the gateway (``_start``), does periodic work until ``closing`` is set (``_run``), and cleans up.
 """
 
 import os
@@ -84,6 +87,7 @@ class _SharedQueries(QuerySettings):
 
 
 def _queries(settings: Mapping[str, Any], access: OpenMode) -> QuerySettings:
+    """The query settings for a directory that is opened in the mode ``access``."""
     if access is not OpenMode.SHARED:
         return replace(DEFAULT_QUERIES, readers=0, **settings)
     # One program's short timeout must not stop the triggers and the statements of the others.
@@ -141,8 +145,9 @@ class InProcessDatabase:
 
     def has_settings(self, settings: Mapping[str, Any]) -> bool:
         """Whether a further handle's settings are in force."""
-        of_handle = ("seconds_max",) if self.access is OpenMode.SHARED else ()
-        common = {name: value for name, value in settings.items() if name not in of_handle}
+        # In a shared directory, each handle may have a time limit of its own.
+        per_handle_names = ("seconds_max",) if self.access is OpenMode.SHARED else ()
+        common = {name: value for name, value in settings.items() if name not in per_handle_names}
         return replace(self.queries, **common) == self.queries
 
     def add_user(self, user: DatabaseHolder) -> bool:
@@ -167,6 +172,7 @@ class InProcessDatabase:
             self.close()
 
     def _begin_closing_if_unused(self) -> bool:
+        """Start closing if no pool is left. Returns whether the database is closing."""
         with self._users_lock:
             if not self._users:
                 self.closing.set()
@@ -271,6 +277,7 @@ class InProcessDatabase:
             self._sharing.announce(self.settings)
         directory = self._lock(path)
         cleanup.callback(self._unlock, directory)
+        # Record that server 1 is the only initial voter, so that any later server has to join it.
         if not (read_only or DataDirectory.began_alone(path)):
             directory.begin_alone()
         # The given settings override the stored ones, and are stored for the next opening.
@@ -304,8 +311,8 @@ class InProcessDatabase:
 
     def _lock(self, path: Path) -> DataDirectory:
         """Open and lock the data directory. Retry briefly if its last owner was just killed."""
-        is_patient = self._sharing is not None and self._sharing.follows_a_kill
-        deadline = time.monotonic() + is_patient * KILLED_SECONDS_MAX
+        owner_was_killed = self._sharing is not None and self._sharing.follows_a_kill
+        deadline = time.monotonic() + owner_was_killed * KILLED_SECONDS_MAX
         while True:
             try:
                 with LOCKING:
@@ -366,6 +373,7 @@ class InProcessDatabase:
             assembly.machine_thread.save_before_end(LAST_SNAPSHOT_SECONDS_MAX)
 
     def _unlock(self, directory: DataDirectory) -> None:
+        """Release the directory's lock, unless a thread may still write to the directory."""
         if self.server is not None and (names := self.server.writing_threads()):
             log.critical("the directory stays locked, because threads hang", threads=names)
             return

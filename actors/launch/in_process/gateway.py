@@ -6,6 +6,10 @@ processes are called guests, and connect to the Unix socket of ``directory_shari
 
 A *handle* is the object that ``rayft.open`` returns. A guest that wants to serve a TCP port *lends*
 its listening socket to this gateway, which then accepts the clients on it.
+
+``database.py`` calls ``start`` and ``stop``. Clients arrive in three ways: a handle of this process
+by ``connect``, a TCP client at the port of ``listen``, and a guest at the socket of ``share``. A
+*slot* (``ConnectionSlot``) is a connection's entry in the admission control, with its options.
 """
 
 import asyncio
@@ -84,6 +88,7 @@ class InProcessGateway:
         self.port = 0  # the TCP port for Bolt and HTTP; 0 while none is open
         raise_limit(descriptors_needed(DEFAULT_BOLT.connections_max))
         self.port_options = _NO_OPTIONS
+        # The random, nonzero number by which the server knows this gateway.
         self._key = secrets.randbits(63) | 1
         self._loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
         self._loop.set_exception_handler(_log_failure)
@@ -299,21 +304,25 @@ class InProcessGateway:
                     guest.send(ACCEPTED)
                     await self._readable(guest)
             if lends_port:
+                # The guest passes its listening socket as a file descriptor.
                 for descriptor in socket.recv_fds(guest, 1, 1)[1]:
                     await self._serve_port(
                         guest, socket.socket(fileno=descriptor), options, read_only
                     )
             else:
+                # The socket now belongs to the session, and must stay open.
                 cleanup.pop_all()
                 await self._accept(guest, options, read_only)
 
     async def _options_of(self, guest: socket.socket) -> ConnectionOptions:
+        """Read the options that a guest may send first, as a length followed by JSON."""
         if not await self._takes_byte(guest, OPTIONS):
             return _NO_OPTIONS
         length = int.from_bytes(await self._receive(guest, OPTIONS_LENGTH_BYTES))
         return msgspec.json.decode(await self._receive(guest, length), type=ConnectionOptions)
 
     async def _receive(self, guest: socket.socket, length: int) -> bytes:
+        """Read exactly ``length`` bytes from a guest."""
         data = b""
         while len(data) < length:
             await self._readable(guest)
@@ -328,6 +337,7 @@ class InProcessGateway:
         return guest.recv(1, socket.MSG_PEEK) == byte and bool(guest.recv(1))
 
     async def _readable(self, guest: socket.socket) -> None:
+        """Wait until a guest has sent something, or has hung up."""
         readable = asyncio.Event()
         self._loop.add_reader(guest, readable.set)
         try:
@@ -371,8 +381,8 @@ class InProcessGateway:
 
     def _advertise_port(self) -> None:
         """Name one of the open ports in routing tables, and prefer one that can write."""
-        of_guests = min(self._guest_ports, key=self._guest_ports.__getitem__, default="")
-        self._advertise(f"{HOST}:{self.port}" if self.port else of_guests)
+        best_guest_port = min(self._guest_ports, key=self._guest_ports.__getitem__, default="")
+        self._advertise(f"{HOST}:{self.port}" if self.port else best_guest_port)
 
     def _close_shared(self, listening: socket.socket | None) -> None:
         if listening is not None and listening.fileno() >= 0:
@@ -420,6 +430,7 @@ class InProcessGateway:
             self._server.assembly.mailbox.post(GatewayMet(SERVER_ID, address, True, self._key))
 
     def _sweep(self) -> None:
+        """Do the periodic work, and schedule the next call."""
         self._loop.call_later(SWEEP_SECONDS, self._sweep)
         self._frontend.sweep(self._listener)
         if self._lacked_room:
@@ -434,6 +445,7 @@ class InProcessGateway:
                 guest.close()
 
     async def _end_clients(self) -> None:
+        """Abort all connections, cancel all tasks, and then stop the event loop."""
         try:
             self._listener.close()
             for slot in self._admission.late(inf):
@@ -450,6 +462,7 @@ class InProcessGateway:
 
 
 def _apply(slot: ConnectionSlot, options: ConnectionOptions, read_only: bool) -> None:
+    """Set a connection's rights, time limit and password."""
     slot.read_only = read_only
     slot.timeout_ms_max = options.timeout_ms_max
     slot.password = options.password
