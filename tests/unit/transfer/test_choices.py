@@ -371,7 +371,7 @@ def test_the_preview_lists_a_bounded_sample_of_the_removed_rows(command: Command
     header = "id,customer_id,text,p,q,r\n"
     write({"customers.csv": "id\nA\nB\n", "orders.csv": header + "".join(orders)})
     command("d")
-    write({"orders.csv": header + "".join(orders[:5])})
+    write({"customers.csv": "id\nA\nB\n", "orders.csv": header + "".join(orders[:5])})
     rows = {row["name"]: row for row in preview(command)["changes"]["rows"]}
     assert rows["Customer nodes"]["removed_sample"] == []
     sample = rows["Order nodes"]["removed_sample"]
