@@ -132,6 +132,10 @@ class Supervisor:
         host: the Ray of this host, if the command runs one server.
         start_check: rehearses the next start of such a command.
         stopping: when set, the command stops.
+
+    ``_hosts`` has the plan of each server of the first group, by id. ``_neighbours`` finds and
+    remembers the servers and gateways of other commands. ``_holders`` are the endpoints at which
+    this host has found data while it was itself empty.
     """
 
     def __init__(
@@ -155,7 +159,6 @@ class Supervisor:
         self._host = host
         self._head = host.head if host else None  # actors cannot start without Ray's head
         self._newest_actor = ""  # the name of the last child that was created
-        # The endpoints at which this host has found data while it was itself empty.
         self._holders = " ".join(known_holders(plan.durability_directory))
         self._host_report: dict[str, str] = {}  # as last sent to the servers
         self._reporting = threading.Lock()  # held while the host's report is sent
@@ -165,11 +168,9 @@ class Supervisor:
         self._additional: dict[tuple[int, int], Child] = {}
         # The keys of ``_additional``, plus those of servers that are starting or retired.
         self._launched: set[tuple[int, int]] = set()
-        # The plan of each first-group server, by id. Each stands for one host of the catalog.
         self._hosts = {server.member.server_id: server for server in plan.servers}
         self._catalog = NO_GROUPS  # the newest catalog of Raft groups among this command's hosts
         has_data = partial(is_member, plan.servers[0].directory, plan.servers[0].member.server_id)
-        # Finds and remembers the servers and gateways that other commands have started.
         self._neighbours = Discovery(
             self._introductions, report, _endpoint_of(plan), plan.peer_ports(), has_data
         )
@@ -198,8 +199,7 @@ class Supervisor:
         self.is_renewal_requested = False  # whether an operator has asked for that
         self._declined_restarts = 0
         self.cut_off = False  # whether the command stops while Ray's head is of no use
-        # Guards the tables of children, ``_pending``, ``_unborn`` and ``_threads``.
-        self._lock = threading.Lock()
+        self._lock = threading.Lock()  # guards the tables of children, and ``_pending``
         # Additional gateway processes start one at a time. Otherwise a starting server would queue
         # behind them in Ray.
         self._sibling_start = threading.Lock()

@@ -193,7 +193,8 @@ _CONSTRAINT_TYPES = {
 def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
     """The procedures behind SHOW commands, and Memgraph's list of procedures.
 
-    ``procedures`` are the ones that SHOW PROCEDURES lists.
+    ``procedures`` are the ones that SHOW PROCEDURES lists. A SHOW command is rewritten to a call
+    of a procedure whose name begins with "@".
     """
     listed = {
         **procedures,
@@ -255,7 +256,6 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
             (name, each.writes, "", signature(each), False) for name, each in sorted(listed.items())
         ]
 
-    # A SHOW command is rewritten to a call of one of these names with "@".
     found = {f"@show {command}": procedure(command) for command in SHOW_COLUMNS}
     found |= {
         f"@given {command}": _gateway_rows_procedure(command) for command in server_tables.CHOSEN_BY
