@@ -126,6 +126,7 @@ def test_only_these_modules_look_behind_a_view():
         "graph_schema",  # it takes the counters of chunks, and then applies the rules itself
         "hidden_values",  # to refuse a rewrite that would destroy what its caller cannot see
         "layouts",  # for the state of the labels and properties that a cached layout depends on
+        "load_procedures",  # to tell whether the graph was emptied since a load's last batch
         "local_searches",  # for the counts that decide whether a search becomes a job
         "neighbours",  # for the state and the cost of a copy, which it reads through the view
         # To name the state that other processes must have; it reads nothing of it.
