@@ -29,6 +29,7 @@ from rayft.actors.database.gateway.security.authentication import Authenticator
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Reply
+from rayft.actors.database.rpc.requests import AwaitChanges
 from rayft.client.cluster_address import ClusterAddress
 from rayft.client.connection_pool import JobPool
 from rayft.client.discovery import place_at, token_of
@@ -243,23 +244,34 @@ class BoltCluster:
     def _send(self, gateway: int, server: Introduction, data: bytes) -> None:
         if not server.handle.alive:
             raise ConnectionError
-        server.handle.assembly.dispatcher.submit(gateway, decode_requests(data))
+        requests = decode_requests(data)
+        # A server reports for how long it has held such a request, and a replica's freshness
+        # depends on that. So the request must not arrive at the time of the pump's last turn.
+        if any(type(request) is AwaitChanges for request in requests):
+            self._advance_clock()
+        server.handle.assembly.dispatcher.submit(gateway, requests)
         self._asked_at = self._loop.time()
         self._news.set()
+
+    def _advance_clock(self) -> float:
+        """Bring the servers' clock up to date, and return its time."""
+        # When this thread was held up, time stood still: no server was silent meanwhile.
+        passed = self._loop.time() + self._ahead - self.cluster.now
+        self._ahead -= max(0.0, passed - TICK_SECONDS)
+        now = self._loop.time() + self._ahead
+        for group in self.groups:
+            group.now = now
+        return now
 
     async def _pump(self) -> None:
         """Keep the servers going: at once when there is a request, and as time passes."""
         ticked = 0.0
         while True:
-            # When this thread was held up, time stood still: no server was silent meanwhile.
-            passed = self._loop.time() + self._ahead - self.cluster.now
-            self._ahead -= max(0.0, passed - TICK_SECONDS)
-            now = self._loop.time() + self._ahead
+            now = self._advance_clock()
             if is_due := now - ticked >= TICK_SECONDS:
                 ticked = now
             self._news.clear()
             for group in self.groups:
-                group.now = now
                 if is_due:
                     group.tick()
                 group.settle()
