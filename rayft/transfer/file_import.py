@@ -279,7 +279,7 @@ class FileImport(ExitStack):
     def _clean(self, target: JobHandle) -> None:
         """Undo or forget the imports that were interrupted."""
         say = self._output.say
-        names = "; ".join(unfinished(target).values()) or "no import was interrupted"
+        names = "; ".join(dict.fromkeys(unfinished(target).values())) or "no import was interrupted"
         if not self._options.undo:
             forget_all(target)
             say(f"{names}: forgotten")
@@ -287,6 +287,8 @@ class FileImport(ExitStack):
         undone = undo_all(target)
         if undone.nodes or not undone.scripts:
             say(f"{names}: deleted {undone.nodes:,} nodes, and the imported relationships")
+        if undone.shared_nodes:
+            say(f"{undone.shared_nodes:,} nodes stay, because another source has data there")
         if undone.updated:
             say(f"{undone.updated:,} rows had updated existing data; those changes stay")
         if undone.scripts:

@@ -458,8 +458,8 @@ def _checked_rows(
 def _changed_import_question(files: str) -> Question:
     """Ask what becomes of an unfinished import of the same files that cannot be resumed."""
     text = (
-        f"an import of {files} was interrupted or still runs, and the rows, the options or the "
-        "release of Rayft have changed since."
+        f"an import of {files} was interrupted or still runs, and cannot be resumed: it was "
+        "partly undone, or the rows, the options or the release of Rayft have changed since."
     )
     undo = Choice("delete what it imported, and begin again", (("undo", True),))
     forget = Choice("keep that data, and update it", (("forget", True),))

@@ -4,13 +4,28 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from rayft.client.job_handle import JobHandle
-from rayft.graph.storage.sources import NODES, RELATIONSHIPS, BatchNote
+from rayft.graph.storage.base.names import PART, ROWS
+from rayft.graph.storage.sources import NODES, RELATIONSHIPS, BatchNote, LoadRecord
 from rayft.transfer.progress import Progress, forget, unfinished_loads
 
 _DELETED_PER_STATEMENT: Final = 10_000
 DELETE_NODES: Final = "UNWIND $ids AS i MATCH (n) WHERE id(n) = i DETACH DELETE n"
 DELETE_RELATIONSHIPS: Final = "UNWIND $ids AS i MATCH ()-[r]->() WHERE id(r) = i DELETE r"
-_DELETE: Final = {NODES: DELETE_NODES, RELATIONSHIPS: DELETE_RELATIONSHIPS}
+# An undo keeps what another source has loaded, too, and the ends of that source's relationships.
+_UNDO: Final = {
+    NODES: f"""
+        UNWIND $ids AS i MATCH (n) WHERE id(n) = i AND n.{ROWS} IS NULL AND NOT EXISTS {{
+            (n)-[r]-() WHERE r.{ROWS} IS NOT NULL OR r.{PART} <> coalesce(n.{PART}, '')
+        }}
+        DETACH DELETE n
+    """,
+    RELATIONSHIPS: (
+        f"UNWIND $ids AS i MATCH ()-[r]->() WHERE id(r) = i AND r.{ROWS} IS NULL DELETE r"
+    ),
+}
+_COUNT_NODES: Final = "UNWIND $ids AS i MATCH (n) WHERE id(n) = i RETURN count(n)"
+# Begins the name of the record that says that the undo of an import has begun.
+_UNDO_MARK: Final = "undo "
 
 
 @dataclass
@@ -18,6 +33,7 @@ class Undone:
     """The counts of the changes that ``undo_all`` has undone, and of those that it could not."""
 
     nodes: int = 0
+    shared_nodes: int = 0  # those that stay, because another source has loaded data there since
     updated: int = 0  # the number of changes to existing entities, which are not undone
     # The number of committed statements of each script, which cannot be undone.
     scripts: dict[str, int] = field(default_factory=dict)
@@ -63,12 +79,25 @@ def undo_all(cluster: JobHandle) -> Undone:
     imports = _imports(cluster)
     scripts = {load.record.files: load.record.done for load in imports if load.record.done}
     undone = Undone(scripts=scripts)
+    marks = [_mark_undo(cluster, load) for load in imports if load.record.batches]
     for note in _batches_to_undo(imports):
-        undone.nodes += note.created if note.phase == NODES else 0
         undone.updated += note.found + note.replaced
         stop = note.first_id + note.created
         for start in range(note.first_id, stop, _DELETED_PER_STATEMENT):
             ids = list(range(start, min(start + _DELETED_PER_STATEMENT, stop)))
-            cluster.run(_DELETE[note.phase], {"ids": ids})
-    forget(cluster, [load for load in imports if not load.record.done])
+            cluster.run(_UNDO[note.phase], {"ids": ids})
+            if note.phase == NODES:
+                shared_count = cluster.run(_COUNT_NODES, {"ids": ids})[0][0]
+                undone.shared_nodes += shared_count
+                undone.nodes += len(ids) - shared_count
+    forget(cluster, [load for load in (*imports, *marks) if not load.record.done])
     return undone
+
+
+def _mark_undo(cluster: JobHandle, load: Progress) -> Progress:
+    """Record a second unfinished import of the same files, so that ``load`` cannot be resumed.
+
+    Otherwise, after an interrupted undo, it would skip the rows whose nodes are deleted.
+    """
+    record = LoadRecord("rows", cluster.token, load.record.files, load.record.source)
+    return Progress.begin(cluster, _UNDO_MARK + load.name, record)

@@ -13,6 +13,7 @@ from itertools import batched
 from typing import Any, Final
 
 import msgspec
+import numpy as np
 from msgspec import structs
 
 from rayft.graph.authorization.restricted.view import stored_root
@@ -78,7 +79,25 @@ def progress_text(load: LoadRecord) -> str:
 
 
 def _is_void(call: Call, load: LoadRecord) -> bool:
-    """Whether the graph was emptied since the load's last write, so that it must begin again."""
+    """Whether a load's writes have all been deleted, so that it must begin again."""
+    return _has_lost_its_entities(call, load) or _is_graph_emptied(call, load)
+
+
+def _has_lost_its_entities(call: Call, load: LoadRecord) -> bool:
+    """Whether a load has created nodes or relationships, and none of them is left."""
+    root = stored_root(call.root)
+    has_created = False
+    for note in (note for note in load.batches if note.created):
+        call.budget.check()
+        alive = root.nodes_alive if note.phase == NODES else root.relationships_alive
+        if alive(np.arange(note.first_id, note.first_id + note.created)).any():
+            return False
+        has_created = True
+    return has_created
+
+
+def _is_graph_emptied(call: Call, load: LoadRecord) -> bool:
+    """Whether all nodes that the graph had at a load's last write are deleted."""
     if not load.node_id_bound:
         return False
     start: int | None = 0

@@ -21,9 +21,11 @@ from rayft.graph.storage.sources import (
     merged_changes,
 )
 from rayft.transfer import script_runner
+from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import ImportInput
 from rayft.transfer.importer import Importer, ImportReport
 from rayft.transfer.keyed_rows import KeyedRows
+from rayft.transfer.plan import goes_on
 from rayft.transfer.progress import Progress, unfinished_loads
 from rayft.transfer.script_runner import ScriptRunner
 from rayft.transfer.unfinished import forget_all, undo_all, unfinished
@@ -204,6 +206,52 @@ def test_an_import_begins_again_after_its_graph_was_emptied(
     assert imported(graph, sources).resumed == 0
     graph.run("MATCH (n:Later) DELETE n", {})
     assert_is_whole(graph)
+
+
+def test_an_import_begins_again_after_all_its_own_nodes_were_deleted(
+    sources: list[ImportInput],
+) -> None:
+    graph = Cluster()
+    graph.run("CREATE (:Old)", {})
+    killed(graph, sources, 2)
+    graph.run("MATCH (n:A) DETACH DELETE n", {})
+    assert imported(graph, sources).resumed == 0
+    graph.run("MATCH (n:Old) DELETE n", {})
+    assert_is_whole(graph)
+
+
+@pytest.mark.parametrize("is_upgraded", [True, False])
+def test_an_interrupted_undo_leaves_a_mark_until_it_is_repeated(
+    sources: list[ImportInput], monkeypatch: pytest.MonkeyPatch, is_upgraded: bool
+) -> None:
+    graph = Cluster(is_upgraded=is_upgraded)
+    killed(graph, sources, 2)
+    run = graph.run
+
+    def dying(text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        rows = run(text, parameters, name)
+        if "DETACH DELETE" in text:
+            raise Crash
+        return rows
+
+    with monkeypatch.context() as patch, pytest.raises(Crash):
+        patch.setattr(graph, "run", dying)
+        undo_all(graph)
+    with pytest.raises(FileProblem, match="was interrupted"):
+        goes_on(graph, ["name"])
+    undo_all(graph)
+    assert not (unfinished(graph) or graph.root.node_count)
+
+
+def test_an_undo_keeps_the_data_of_another_source(sources: list[ImportInput]) -> None:
+    graph = Cluster()
+    Importer(graph, "name", "files", skipped_max=0).run(KeyedRows(sources))
+    rows = '[{"gives": ["i"]}, {"part": "shop", "gives": ["i"]}]'
+    graph.run("MATCH (n {i: 0}) SET n.rayftRows = $rows", {"rows": rows})
+    graph.run("MATCH (n {i: 3}) CREATE (n)-[:TO {rayftPart: 'shop'}]->(n)", {})
+    undone = undo_all(graph)
+    assert (undone.nodes, undone.shared_nodes) == (ROWS - 2, 2)
+    assert sorted(graph.values("MATCH (n) RETURN n.i")) == [0, 3]
 
 
 def test_deleting_some_nodes_does_not_end_an_import(sources: list[ImportInput]) -> None:
