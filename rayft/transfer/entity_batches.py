@@ -92,6 +92,7 @@ class BatchTable:
     is_recognized: bool = False  # whether an earlier version of it was loaded
     loaded_row_count: int = 0  # how many of its first rows are known to have been loaded
     skips_existing: bool = False  # whether the user has said that its equal rows are repetitions
+    may_repeat_by_chance: bool = False  # whether only the user can say so
 
 
 @dataclass(frozen=True, slots=True)

@@ -112,6 +112,7 @@ def record_of(mapped: MappedTable, source: str) -> RecordedTable:
     return RecordedTable(
         source=source,
         name="" if is_frame else table.name,
+        container=table.container,
         labels=mapping.labels,
         type=mapping.type,
         key=mapping.key,

@@ -118,6 +118,8 @@ class _Overlap:
     def is_repetition(self, table: BatchTable, stored_count: int) -> bool:
         """Whether the matches of one table are rows that were loaded before."""
         counts = self.tables[table]
+        if table.may_repeat_by_chance and not counts.is_keyed:
+            return False
         matches_all = self.match_count == stored_count
         if matches_all and (counts.is_keyed or self.match_count == self.row_count):
             return True

@@ -60,12 +60,16 @@ def _is_unrecognized(table: Table) -> bool:
 def _same_label_question(table: Table, earlier: RecordedTable) -> Question:
     entities = f"relationships :{earlier.type}" if earlier.type else f"nodes :{earlier.labels[0]}"
     text = f"{table.origin} would change the {entities}, which are from the table {earlier.name}"
-    if table.name == earlier.name:
+    is_in_other_file = earlier.container not in ("", table.container) and bool(table.container)
+    if is_in_other_file:
+        text += f" of the file {earlier.container}"
+    elif table.name == earlier.name:
         text += " with mostly other columns"
     text += ". Is it the same table?"
     if _has_name_of_its_own(table, earlier):
         return Question(text, (_same_table(table, earlier), _new_table(table)))
-    return Question(f"{text} If not, give the file another name.", (_same_table(table, earlier),))
+    remedy = f"If not, give the {'table' if table.container else 'file'} another name."
+    return Question(f"{text} {remedy}", (_same_table(table, earlier),))
 
 
 def _has_name_of_its_own(table: Table, earlier: RecordedTable) -> bool:

@@ -26,16 +26,22 @@ def set_versions(tables: Sequence[Table]) -> None:
         recorded = table.record.versions if table.record else ()
         size = sum(path.stat().st_size for path in table.paths)
         digests = digests_of(tuple(table.paths), frozenset({size, *(v.size for v in recorded)}))
-        contained = [one for one in recorded if digests.get(one.size) == one.digest]
-        table.loaded_version = max(contained, key=lambda one: one.size, default=None)
-        current = FileVersion(size, digests.get(size, ""), table.row_count)
+        current = FileVersion(size, digests.get(size, ""), table.row_count, table.name)
+        # Every file begins with a version that was only a header.
+        contained = [v for v in recorded if v.row_count and digests.get(v.size) == v.digest]
+        table.loaded_version = max(
+            contained, key=lambda one: (one.size, one == current), default=None
+        )
         older = [one for one in recorded if one != current]
         table.versions = (*older, current)[-_VERSIONS_MAX:]
 
 
 def is_unchanged(table: Table) -> bool:
     """Whether a table's files are exactly as they were at an earlier load."""
-    return bool(table.versions) and table.loaded_version == table.versions[-1]
+    if not table.row_count:
+        return True
+    loaded = table.loaded_version
+    return loaded is not None and loaded.digest == table.versions[-1].digest
 
 
 def _digests_of_beginnings(paths: Sequence[Path], sizes: Collection[int]) -> dict[int, str]:

@@ -22,7 +22,7 @@ from rayft.transfer.entity_batches import (
     id_text,
 )
 from rayft.transfer.mapping.model import Reference, TableMapping, key_space
-from rayft.transfer.mapping.row_answers import SKIP_EXISTING
+from rayft.transfer.mapping.row_answers import SKIP_EXISTING, may_repeat_by_chance
 from rayft.transfer.tables.csv_blocks import TableBlock, take_records
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.transfer.tables.footers import without_footers
@@ -89,6 +89,7 @@ class MappedTable:
             is_recognized=table.is_recognized,
             loaded_row_count=table.loaded_version.row_count if table.loaded_version else 0,
             skips_existing=SKIP_EXISTING in table.answers,
+            may_repeat_by_chance=may_repeat_by_chance(table),
         )
 
     def with_mapping(

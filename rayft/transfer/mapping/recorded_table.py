@@ -6,6 +6,7 @@ A file's name and columns relate it to a record in one of two ways:
   guess. It may shape the mapping of ``class2.csv`` after ``class1.csv``, but changes no data.
 * The record is an *earlier version* of the file if their names differ only in a date or in a
   browser's " (1)", or if the user has said so with ``--same-as``. Then the file updates that data.
+  For a sheet, or another table within a file, the same must hold for the name of that file.
 """
 
 import re
@@ -20,7 +21,12 @@ from rayft.transfer.mapping.model import Reference
 Key = tuple[str, tuple[str, ...]]  # a label, and the properties that identify its nodes
 
 NO_TABLE: Final = "none"  # as the value of ``--same-as``, it says that a table is a new one
-_DAY: Final = r"(?:19|20)\d\d[-_. ]?[01]\d[-_. ]?[0-3]\d|[0-3]\d[-_.][0-3]\d[-_.](?:19|20)\d\d"
+_YEAR: Final = r"(?:19|20)\d\d"
+_MONTH: Final = r"(?:0[1-9]|1[0-2])"
+_DAY_OF_MONTH: Final = r"(?:0[1-9]|[12]\d|3[01])"
+_DAY: Final = (
+    rf"{_YEAR}[-_. ]?{_MONTH}[-_. ]?{_DAY_OF_MONTH}|{_DAY_OF_MONTH}[-_.]{_DAY_OF_MONTH}[-_.]{_YEAR}"
+)
 _TIME: Final = r"[-_ T]?[0-2]\d(?:[-_.:]?[0-5]\d){1,2}Z?"
 # What a name gains when a table is exported on another day, or is downloaded a second time.
 _VERSION_MARK: Final = re.compile(rf"(?<!\d)(?:{_DAY})(?:{_TIME})?(?!\d)| \(\d{{1,3}}\)$")
@@ -32,6 +38,7 @@ class FileVersion(msgspec.Struct, frozen=True, array_like=True):
     size: int  # in bytes
     digest: str
     row_count: int
+    table_name: str = ""  # with the date, if the file's name had one
 
 
 class RecordedLink(NamedTuple):
@@ -46,6 +53,7 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
 
     source: str = ""  # empty for the loads that name no source
     name: str = ""  # empty for a data frame
+    container: str = ""  # as in ``Table``
     labels: tuple[str, ...] = ()
     type: str = ""
     key: tuple[str, ...] = ()  # columns
@@ -136,12 +144,14 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
         shared_count = len(set(header).intersection(self.header))
         return 2 * shared_count >= min(len(header), len(self.header))
 
-    def is_earlier_version_of(self, name: str, header: Sequence[str]) -> bool:
+    def is_earlier_version_of(self, name: str, header: Sequence[str], container: str) -> bool:
         """Whether a file's table is known to be this one.
 
         Once the user has said that two names mean the same table, all similar names do.
         """
         is_same_name = _without_version(name) == _without_version(self.name)
+        if container and self.container:
+            is_same_name &= _without_version(container) == _without_version(self.container)
         return bool(is_same_name or self.former_names) and self.describes(name, header)
 
     def has_same_label_or_type(self, other: RecordedTable) -> bool:
@@ -165,8 +175,8 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
             return old.describes(self.name, self.header)
         return (
             old.name in self.former_names
-            or old.is_earlier_version_of(self.name, self.header)
-            or self.is_earlier_version_of(old.name, old.header)
+            or old.is_earlier_version_of(self.name, self.header, self.container)
+            or self.is_earlier_version_of(old.name, old.header, old.container)
         )
 
 

@@ -169,7 +169,7 @@ def attach_record(table: Table, records: Sequence[RecordedTable], options: Mappi
     """Set ``record`` and ``is_recognized`` of a table."""
 
     def is_earlier_version(record: RecordedTable) -> bool:
-        return record.is_earlier_version_of(table.name, table.header)
+        return record.is_earlier_version_of(table.name, table.header, table.container)
 
     def rank(record: RecordedTable) -> tuple[bool, ...]:
         return (

@@ -2,7 +2,7 @@
 
 * ``--skip-existing`` applies to each later version of the table.
 * ``--append`` applies to each later file, unless that was loaded before. So a job that runs twice
-  adds its rows once.
+  adds its rows once. If it was loaded under another name, the user is asked.
 * ``--bad-tolerance`` applies only while the files are unchanged, because other rows may be bad in
   other files.
 """
@@ -49,6 +49,15 @@ def add_row_answers(tables: Sequence[tuple[Table, TableMapping]], given: RowAnsw
 def appends_again(table: Table) -> bool:
     """Whether a recorded ``--append`` makes all rows of a table new ones."""
     return APPEND in table.answers and table.loaded_version is None
+
+
+def may_repeat_by_chance(table: Table) -> bool:
+    """Whether a table whose files are appended begins like one of them that had another name.
+
+    It may be a copy of that file, or another day with the same first events.
+    """
+    loaded = table.loaded_version
+    return APPEND in table.answers and loaded is not None and loaded.table_name != table.name
 
 
 def tolerance_of(table: Table) -> int | None:

@@ -110,6 +110,11 @@ class Table:
         self.alternatives: dict[str, tuple[str, range]] = {}
         self.truncated: list[Path] = []  # the files that seem to end in the middle of a row
 
+    @property
+    def container(self) -> str:
+        """The name of the file in which this is a sheet, a table or a list; otherwise empty."""
+        return self.paths[0].stem if self.part and self.paths and not self.source_table else ""
+
     def trims(self, *, keeps_blanks: bool) -> bool:
         """Whether blanks around a cell are dropped, unless a column of text protects them."""
         return not keeps_blanks if self.is_text else self.is_typed_in

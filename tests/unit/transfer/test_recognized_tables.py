@@ -1,5 +1,6 @@
 """Which earlier table a file is, which of its rows are old, and which flags apply again."""
 
+import json
 from pathlib import Path
 
 import pytest
@@ -99,6 +100,34 @@ def test_a_longer_name_duplicates_nothing_unasked(
     assert command.graph.values(NAMES) == names
 
 
+def test_a_number_that_is_no_date_overwrites_nothing(command: Command) -> None:
+    load(command, "store_20010101.csv", "id,name\n1,Ada\n")
+    load(command, "store_20011939.csv", "id,name\n1,Bo\n", status=1)
+
+
+def customers(*rows: tuple[int, str]) -> str:
+    return json.dumps({"customers": [{"id": number, "name": name} for number, name in rows]})
+
+
+@pytest.mark.parametrize("mode", ["", "--refresh"])
+def test_a_table_within_another_file_overwrites_nothing(command: Command, mode: str) -> None:
+    load(command, "north.json", customers((1, "Ada")))
+    load(command, "north-2027-01-11.json", customers((1, "Ava")), mode)
+    load(command, "south.json", customers((1, "Bo")), mode, status=1)
+    assert "--same-as customers=customers" in command.said
+    assert command.graph.values(NAMES) == ["Customer Ava"]
+    command(f"south.json --same-as customers=customers {mode}")
+    load(command, "west.json", customers((1, "Cy")), mode)
+    assert command.graph.values(NAMES) == ["Customer Cy"]
+
+
+def test_a_refresh_deletes_no_rows_of_a_table_within_another_file(command: Command) -> None:
+    load(command, "north.json", customers((1, "Ada")))
+    load(command, "south.json", customers((2, "Bo"), (3, "Cy")))
+    command("south.json --refresh", status=1)
+    assert len(command.nodes()) == 3
+
+
 def test_equal_columns_alone_raise_no_question(command: Command) -> None:
     load(command, "customers.csv", "id,name\n1,Ada\n")
     load(command, "suppliers.csv", "id,name\n1,Bo\n")
@@ -184,6 +213,24 @@ def test_append_is_remembered_but_repeats_no_file(command: Command) -> None:
     assert "--append" in command.said
     for amounts in ([5, 1], [10, 7], [10, 5]):
         assert pay(command, amounts) == 38
+
+
+@pytest.mark.parametrize("amounts", [[10], [10, 7]])
+def test_a_day_that_begins_like_another_loses_no_appended_row(
+    command: Command, amounts: list[int]
+) -> None:
+    load(command, "payments-2027-01-10.csv", "means,amount\ncash,10\n", "--append")
+    rows = "".join(f"cash,{amount}\n" for amount in amounts)
+    load(command, "payments-2027-01-11.csv", f"means,amount\n{rows}", status=1)
+    command("payments-2027-01-11.csv --append")
+    command("payments-2027-01-11.csv", status=None)
+    assert command.graph.values(TOTAL) == [10 + sum(amounts)]
+
+
+def test_append_is_remembered_after_a_day_without_rows(command: Command) -> None:
+    pay(command, [10, 5], "--append")
+    pay(command, [])
+    assert pay(command, [5, 1]) == 21
 
 
 def test_skip_existing_is_remembered(command: Command) -> None:
