@@ -1,29 +1,37 @@
-"""Finds the constraint violations in the data of a merge, and resolves duplicates.
+"""Finds the constraint violations that a merge or a revert would cause, and resolves duplicates.
 
-The data is applied to a fork of the parent without constraints. Each constraint is known to hold in
-the parent or in the branch, so only the entities that differ from that side are checked.
+``merge.merge`` plans the changes to the *parent* graph as a ``BranchMerge``, here called
+``planned``. The entry point ``check_constraints`` then applies them to ``merged``, a scratch copy
+of the parent without constraints, and looks for violations there. Each constraint is known to hold
+in the parent or in the branch, so only the entities that differ from that graph are checked.
 
-A *duplicate* is a unique key that one entity has in the parent, and another one in the branch. If a
-side is told to win, the other side's entity gives way:
+Example of a merge: ``email`` is unique, and the parent and the branch have each created a user with
+the same address. Two such entities are a *duplicate*: ``ours`` has the key in the parent, and
+``theirs`` in the branch. That is a conflict, unless the user has chosen a side to win
+(``planned.winner``). Then the entity of the losing side gives way:
 
 ==========================  ========================================================================
-it exists on both sides     it gets the key that it has on the winning side
-it is a new relationship    it is left out, or deleted
-it is a new node            the two nodes become one, with all their labels, properties and
-                            relationships; where both have a property, with the winner's value
+If the losing entity        then
+==========================  ========================================================================
+exists on both sides        it gets the key that it has on the winning side
+is a new relationship       it is left out, or deleted
+is a new node               the two nodes are *folded* into one, with all their labels, properties
+                            and relationships; where both have a property, the winning value stays
 ==========================  ========================================================================
 
-A restored node and its winning conflicting duplicate (``duplicate_nodes.py``) become one in the
-same way. No other violation is resolved, since that would take deleting data or dropping the
-constraint.
+No other violation is resolved, since that would take deleting data or dropping the constraint.
 
-A *rule* is a constraint. ``ours`` is the parent's entity, and ``theirs`` the branch's. To *fold* a
-node into another is to make the two one node. ``planned.twins`` pairs the later and the restored
-nodes that a revert must fold.
+A *revert* undoes past commits. It is planned as a merge whose "branch" is the graph before those
+commits, whose base is the graph after them, and whose parent is the present graph.
 
-For example, ``email`` is unique, and each side has created a user with the same address. Without a
-winner, that is a conflict. With one, the two nodes become one. ``check_constraints`` is the entry
-point, and runs after ``merge.merge``.
+Example of a revert: a commit deletes ``(:User {id: 7})``, and a client later creates such a node
+again. Reverting the deletion brings back the *restored* node beside the *later* one, and without a
+constraint on ``id`` that is no violation. ``duplicate_nodes.py`` finds such pairs. If the present
+graph wins, ``planned.twins`` maps the later node's id to the restored node's id, and the restored
+node is folded into the later one here.
+
+In the code, a *rule* is a constraint, and a ``Root`` is one version of a graph. ``planned.check()``
+checks no constraint: it is a cancellation hook, which raises if the work must stop.
 """
 
 from collections.abc import Iterator
@@ -52,8 +60,8 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.graph_type_checks import stored_violations
 from rayft.graph.values.vector import IntArray, Vector
 
-# The maximum number of rounds of resolving duplicates: a reverted key may itself be a duplicate.
-# Violations that remain are reported as conflicts.
+# The maximum number of rounds of resolving duplicates: the key that a losing entity gets back may
+# itself be a duplicate. Violations that remain are reported as conflicts.
 _ROUNDS_MAX: Final = 32
 
 
@@ -62,7 +70,8 @@ def check_constraints(planned: BranchMerge) -> None:
     parent = planned.sides.parent
     if not (planned.constraints or parent.schema.is_closed or planned.twins):
         return
-    # Drop all constraints and indexes from the fork, so that the data applies in any case.
+    # Drop all constraints and indexes from the fork, so that the data applies in any case. The
+    # constraints that belong to an element type of the graph type (``is_dependent``) go first.
     merged = parent.fork()
     dropped = WriteSet()
     for rule in sorted(parent.schema.constraints.values(), key=lambda one: not one.is_dependent):
@@ -83,7 +92,8 @@ def check_constraints(planned: BranchMerge) -> None:
         rounds = rounds + 1
     violations += _graph_type_violations(planned, merged)
     planned.add_conflicts(violations, len(violations))
-    # Replace the data by one write set that leads from the parent to the resolved graph.
+    # If duplicates were resolved, ``planned.data`` is outdated. Merging ``merged`` as a branch of
+    # an unchanged parent (base = parent) gives one write set that leads from the parent to it.
     if rounds:
         data = merge(parent, parent, merged, planned.check).data
         data.restores_relationships = planned.data.restores_relationships
@@ -93,14 +103,19 @@ def check_constraints(planned: BranchMerge) -> None:
 def _violations(planned: BranchMerge, merged: Root) -> Iterator[Conflict]:
     """Yield the constraint violations in ``merged`` that are visible to the merging user."""
     keys = {key for rule, _ in planned.constraints for key in rule.properties}
+    # Each constraint comes with the graph, parent or branch, in which it is known to hold. The
+    # difference between that graph and ``merged`` is computed once, and cached by ``id(graph)``.
     diffs: dict[int, Diff] = {}
-    for rule, side in planned.constraints:
+    for rule, valid_root in planned.constraints:
+        # Only uniqueness, existence, key and type constraints are about property values. The others
+        # are left to ``_graph_type_violations``.
         if not rule.is_on_values:
             continue
-        if id(side) not in diffs:
-            diffs[id(side)] = diff(side, merged, planned.check, keys)
+        if id(valid_root) not in diffs:
+            diffs[id(valid_root)] = diff(valid_root, merged, planned.check, keys)
         of_nodes = rule.entity == NODE
-        changed = diffs[id(side)].nodes if of_nodes else diffs[id(side)].relationships
+        changed = diffs[id(valid_root)].nodes if of_nodes else diffs[id(valid_root)].relationships
+        # Check the entities that are new, or whose constrained label or properties have changed.
         parts = [changed.labels.get(rule.label), *map(changed.properties.get, rule.properties)]
         ids = distinct(np.concatenate([changed.created, *(p for p in parts if p is not None)]))
         ids = ids[merged.members(rule, ids)]
@@ -110,8 +125,8 @@ def _violations(planned: BranchMerge, merged: Root) -> Iterator[Conflict]:
                 for each in page[_invalid_rows(rule, merged.values_of(rule, page))].tolist():
                     if planned.visible.admits([each], rule.properties, of_nodes):
                         yield Conflict(Reason.CONSTRAINT, of_nodes, each, rule.name, rule=rule)
-        if rule.indexed:
-            yield from _uniqueness_violations(planned, rule, side, merged, ids)
+        if rule.indexed:  # a uniqueness or key constraint
+            yield from _uniqueness_violations(planned, rule, valid_root, merged, ids)
 
 
 def _graph_type_violations(planned: BranchMerge, merged: Root) -> Iterator[Conflict]:
@@ -121,12 +136,15 @@ def _graph_type_violations(planned: BranchMerge, merged: Root) -> Iterator[Confl
     if parent.schema.is_closed:
         rules[CLOSED_SCHEMA.name] = CLOSED_SCHEMA
     schema = Schema(None, rules)
+    # A closed schema allows only declared names. ``enforcing`` has the constraints that require a
+    # node to have some label.
     if not (schema.is_closed or schema.enforcing):
         return
     # The parent's entities are known to be valid only if the constraints stay the same.
     valid = parent if planned.dropped.empty and planned.defined.empty else Root.empty()
     changed = diff(valid, merged, planned.check)
     relationships = [changed.relationships.ids()]
+    # A change of a node's labels can also invalidate the relationships at that node.
     for ids in changed.nodes.labels.values():
         relationships += [merged.expand(p, "both")[1] for p in pages(ids[valid.nodes_alive(ids)])]
     suspects = {NODE: changed.nodes.ids(), RELATIONSHIP: distinct(np.concatenate(relationships))}
@@ -158,12 +176,14 @@ def _uniqueness_violations(
 ) -> Iterator[Conflict]:
     """Yield the violations of a uniqueness constraint in ``merged``.
 
-    The constraint holds in ``side``, from which only the entities ``changed`` differ.
+    ``side`` is the graph, parent or branch, in which the constraint is known to hold. It need not
+    be the winning one. Only the entities ``changed`` differ between it and ``merged``.
     """
     index = side.schema.indexes[rule.name]
     of_nodes = rule.entity == NODE
 
     def keys_in(root: Root, ids: IntArray) -> Iterator[tuple[int, Any]]:
+        """Yield (id, key), except for keys with a null or NaN, which need not be unique."""
         for page in pages(ids[root.members(rule, ids)]):
             planned.check()
             pairs = zip(page.tolist(), index.keys(root.values_of(rule, page)), strict=True)
@@ -178,6 +198,8 @@ def _uniqueness_violations(
         holders.setdefault(key, []).append(holder)
     groups = {key: group for key, group in holders.items() if len(group) > 1}
     ids = np.array([each for group in groups.values() for each in group], dtype=np.int64)
+    # ``sides`` is (base, parent, branch). Look up the keys that these entities have in the last
+    # two.
     in_parent, in_branch = (dict(keys_in(root, ids)) for root in planned.sides[1:])
     for key, group in groups.items():
         if not planned.visible.admits(group, rule.properties, of_nodes):
@@ -193,7 +215,7 @@ def _uniqueness_violations(
 
 
 def _shapes(root: Root, ids: IntArray, ends: Ends) -> Iterator[tuple[int, ...]]:
-    """Yield the number of each relationship's type, with its ``ends``."""
+    """Yield each relationship's *shape*: (number of its type, start node, end node)."""
     return map(tuple, np.column_stack((root.relationship_types(ids), *ends)).tolist())
 
 
@@ -207,16 +229,17 @@ class _DuplicateResolver:
         self._planned = planned
         self._winner = winner
         self._merged = merged
+        # Maps (whether of nodes, property key) to the new values by entity id.
         self._new_values: dict[tuple[bool, str], dict[int, Any]] = {}
         self._labels: dict[tuple[bool, str], list[int]] = {}  # (whether to add, label) -> node ids
         self._folded: dict[int, int] = {}  # maps each removed duplicate to its surviving node
         self._deleted: list[int] = []  # the relationships to delete
 
     def of(self, conflicts: list[Conflict], is_first: bool) -> WriteSet:
-        """Return the write set for one round. The first round folds the twins, if there are any."""
+        """Return the write set for one round. The first round folds a revert's twins, if any."""
         if is_first and self._planned.twins:
-            for duplicate, restored in self._planned.twins.items():
-                self._fold_node(restored, duplicate, overwrites=False)
+            for later, restored in self._planned.twins.items():
+                self._fold_node(restored, later, overwrites=False)
             return self._write_set()
         duplicates = [each for each in conflicts if each.reason is Reason.DUPLICATE]
         # Resolve duplicate relationships first, since combining two nodes gives the moved
@@ -236,21 +259,25 @@ class _DuplicateResolver:
         _, parent, branch = self._planned.sides
         of_nodes = rule.entity == NODE
         parent_wins = self._winner.side is Side.PARENT
-        side, winner, loser = (parent, ours, theirs) if parent_wins else (branch, theirs, ours)
+        winning_root, winning_id, losing_id = (
+            (parent, ours, theirs) if parent_wins else (branch, theirs, ours)
+        )
         # The loser exists on the winning side, too, and takes the key that it has there.
-        if side.is_member(rule, loser):
-            held = (side.node_properties if of_nodes else side.relationship_properties)(loser)
+        if winning_root.is_member(rule, losing_id):
+            held = (
+                winning_root.node_properties if of_nodes else winning_root.relationship_properties
+            )(losing_id)
             for key in rule.properties:
-                self._new_values.setdefault((of_nodes, key), {})[loser] = held.get(key)
+                self._new_values.setdefault((of_nodes, key), {})[losing_id] = held.get(key)
         elif not of_nodes:
-            self._deleted.append(loser)
+            self._deleted.append(losing_id)
         # On the winning side the loser lacks the constraint's label, so it loses that label.
-        elif side.has_node(loser):
-            self._labels.setdefault((False, rule.label), []).append(loser)
-        elif parent.has_node(winner):
-            self._fold_node(loser, winner, overwrites=False)
+        elif winning_root.has_node(losing_id):
+            self._labels.setdefault((False, rule.label), []).append(losing_id)
+        elif parent.has_node(winning_id):
+            self._fold_node(losing_id, winning_id, overwrites=False)
         else:  # keep the parent's node, since the parent's clients know its id
-            self._fold_node(winner, loser, overwrites=True)
+            self._fold_node(winning_id, losing_id, overwrites=True)
 
     def _fold_node(self, source: int, target: int, *, overwrites: bool) -> None:
         """Plan to move the labels and properties of ``source`` to ``target``, and to delete it.
@@ -270,7 +297,13 @@ class _DuplicateResolver:
             self._labels.setdefault((True, label), []).append(target)
 
     def _later_relationship_shapes(self, nodes: IntArray) -> set[tuple[int, ...]]:
-        """The shapes of the later relationships at some nodes, if they win against a revert."""
+        """The shapes of the relationships at ``nodes`` that were created after reverted commits.
+
+        Folding does not copy a relationship with such a shape. A client that has created a deleted
+        node again may have created its relationships again too, and would not want each twice. In
+        an ordinary merge, neither side's relationships replace the other's, so all are kept and the
+        result is empty. It is also empty if the past (the "branch") wins the revert.
+        """
         if not self._planned.is_revert or self._winner.side is Side.BRANCH:
             return set()
         base, _, branch = self._planned.sides
@@ -290,13 +323,14 @@ class _DuplicateResolver:
         if self._deleted:
             data.delete_relationships(np.array(sorted(self._deleted)))
         if self._folded:
-            # Copy each relationship of a folded node to the surviving node, unless a later one has
-            # that shape already. Then delete the old relationships and the folded nodes.
+            # Copy each relationship of a folded node to the surviving node; a revert skips those
+            # that were created again there. Then delete the old relationships and the folded nodes.
             folded, survivors = map(np.array, zip(*sorted(self._folded.items()), strict=True))
             existing_shapes = self._later_relationship_shapes(survivors)
             allocator = self._winner.ids
             for ids in pages(distinct(merged.expand(folded, "both")[1])):
                 starts, ends = (each.copy() for each in merged.relationship_ends(ids))
+                # Replace each end that is a folded node by its survivor.
                 for nodes_at in (starts, ends):
                     moved = among(nodes_at, folded)
                     nodes_at[moved] = survivors[np.searchsorted(folded, nodes_at[moved])]

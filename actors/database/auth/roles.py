@@ -75,7 +75,8 @@ def decode_privileges(text: str) -> tuple[RolePrivilege, ...]:
 class UserRole:
     """The privileges of one role, in the order in which they were given. It never changes.
 
-    A token that has one of the ``former_names`` gets the role's denials (``identities.py``).
+    ``former_names`` are the names that the role had before renames. A login token lists roles by
+    name, and one that still lists a former name gets the denials of the role, but not its grants.
     """
 
     def __init__(

@@ -1,7 +1,12 @@
 """The status that a Raft group reports to gateways, and the groups for which a change must wait.
 
-Some changes in the first group, such as a revoked privilege, are acknowledged only after other
-groups have applied them. The reply to such a change lists those groups (``DESIGN.md``).
+A cluster can spread its databases over several Raft groups. The *first group* decides the *shared
+state*, such as users, privileges and the *catalog* of groups, and the others keep copies of it. A
+*gateway* is the process that takes clients' requests and passes them to the groups.
+
+Some changes of the shared state, such as a revoked privilege, are acknowledged to the client only
+after other groups have applied them. The first group's reply to the gateway lists those groups in
+``Reply.head``, which ``awaiting`` and ``awaiting_since`` encode (``DESIGN.md``).
 """
 
 from collections.abc import Iterable
@@ -48,8 +53,14 @@ def awaiting(groups: Iterable[int]) -> bytes:
 def awaiting_since(catalog: Catalog, index: int) -> bytes:
     """Encode the groups that must apply the change at ``index`` before it is acknowledged.
 
-    The result is as for ``awaiting``, or empty if no shared state has changed since.
+    ``index`` is a position in the first group's log. The result is as for ``awaiting``, or empty
+    if the shared state has not changed at or after that position.
     """
+    # ``catalog.version`` is a position in the same log: that of the last change of the shared
+    # state.
     if not 0 < index <= catalog.version:
         return b""
+    # ``group.needed`` is the position of the last change that must wait for that group. For
+    # example, a revocation at position 40 sets it to 40 in all groups, while a new grant leaves it
+    # as it is.
     return awaiting(group.number for group in catalog.additional_groups if group.needed >= index)

@@ -34,18 +34,24 @@ def begin_index_builds(databases: Databases, clock: Callable[[], float]) -> None
         if database.is_available and not (database.is_open or database.record.is_branch):
             with suppress(CorruptionError):  # the first use reports the damage
                 if _lacks_large_index(database):
+                    # Called for its side effect: it opens the database, which starts the builds.
                     database.view()
 
 
 def _lacks_large_index(database: ServerDatabase) -> bool:
+    """Whether a closed database lacks a search index that is too large to be built at once."""
     stored = database.committed()
     if not isinstance(stored, StoredGraph) or not stored.has_searches():
         return False
+    # ``recent_root`` reads the stored graph without building any index. An index whose entries were
+    # not stored is then an empty placeholder, listed in ``schema.stand_ins``. ``live_max`` is an
+    # upper bound of the number of entries that it will have.
     root = database.recent_root()
     return any(root.live_max(index) > FILL_ROWS_MAX for index in root.schema.stand_ins)
 
 
 def _unfilled_indexes(database: ServerDatabase) -> list[Index]:
+    """The search indexes of an open database whose builds have not finished."""
     try:
         root = database.recent_root()
     except CorruptionError:  # the database was suspended just now
@@ -68,9 +74,10 @@ class IndexBuilds:
         """The items of SHOW STORAGE INFO. They name nothing, since any user may see them."""
         building = [index for one in list(databases.open) for index in _unfilled_indexes(one)]
         if not building:
+            # The start is over once nothing is being built and the log of that time is applied.
             self.is_starting &= applied_index < self._start_index
             return []
-        slowest = min(building, key=lambda index: index.built)
+        slowest = min(building, key=lambda index: index.built)  # ``built`` is a percentage
         state = ", waiting for memory" * slowest.lacks_memory
         text = f"is building a {slowest.info.kind.lower()} index ({slowest.built:.0f}%{state})"
         # The second item appears only while the builds belong to the server's start.

@@ -74,26 +74,31 @@ def plan_pieces(
     # Plan from first to last, since each piece needs the scope of the one before it.
     for number, piece in enumerate(pieces, 1):
         context = context_of(query, statistics, procedures)
-        before = scope
+        input_scope = scope
         # The input rows come from an earlier transaction of this statement, so their nodes and
         # relationships may have been deleted since.
         context.has_deleted = bool(scope)
         plan, fields, scope = context.plan_clauses(
-            piece.clauses, before, {}, mentioned(pieces[number:])
+            piece.clauses, input_scope, {}, mentioned(pieces[number:])
         )
-        planned.append((plan, before))
+        planned.append((plan, input_scope))
+        # ``REPORT STATUS AS s`` adds the variable ``s`` for later pieces. The body's own plan does
+        # not produce it.
         if piece.batches is not None and piece.batches.status is not None:
             scope = {**scope, piece.batches.status: None}
     # Rewrite from last to first, since each piece must output the columns that the next one reads.
     rewritten: list[PlannedPiece] = []
-    for piece, (plan, before) in zip(reversed(pieces), reversed(planned), strict=True):
+    for piece, (plan, input_scope) in zip(reversed(pieces), reversed(planned), strict=True):
         if piece.batches is not None:
             fields = tuple(name for name in fields if name != piece.batches.status)
         is_first = plan is planned[0][0]
-        ordered = not is_first and piece.batches is None  # a writing subquery keeps the order
+        # ``ordered`` asks the rules to preserve the order of the piece's input rows. The first
+        # piece has only one input row. A body (``batches`` is set) need not ask, because a writing
+        # subquery keeps the order by itself.
+        ordered = not is_first and piece.batches is None
         plan = rewrite_plan(plan, fields, statistics, query.is_optimized, is_first, ordered)
         read_columns = argument_names(plan, fields)
-        columns = {name: _kind(before[name]) for name in before if name in read_columns}
+        columns = {name: _kind(input_scope[name]) for name in input_scope if name in read_columns}
         nulls: tuple[tuple[str, Kind], ...] = ()
         if piece.batches is not None:
             assert isinstance(plan, p.Apply), "no rule wraps a plan's first step"

@@ -9,8 +9,13 @@ ids follow in lists. An update or a deleted entity is the number of its fields, 
 * Deleted node: id, labels, and then each property's key and value.
 * Deleted relationship: id, type, start, end, and then each property's key and value.
 
+For example, a transaction that changes ``age`` of node 7 from 30 to 31 is encoded as the values
+``[index of (NODE, UPDATE), 1]``, ``4``, ``7``, ``"age"``, ``30``, ``31``.
+
 Consecutive updates of one label or property mostly have equally long bytes with the same layout.
-Such a *run* is decoded as a matrix with a row for each event.
+For speed, such a *run* is decoded at once, as a matrix of bytes with a row for each event. The
+result is an ``UpdateColumn``, which holds the ids, old values and new values as vectors. Large
+transactions arrive as such columns too (``Updates``), and are encoded to the same format.
 
 The server calls ``encode_events`` at a commit, and ``decode_events`` when the trigger runs. The
 *rank* of an update is its position among the updates of its kind, and a value's *tag* is its first
@@ -54,6 +59,8 @@ def encode_events(events: Events) -> bytes:
     out = bytearray()
     for kind, kind_events in events.items():
         write_value(out, [_KINDS_BY_NUMBER.index(kind), len(kind_events)])
+        # ``kind`` is (entity, action). The three cases are updates that are held as columns,
+        # updates or deletions that are held one by one, and plain values such as created ids.
         if isinstance(kind_events, Updates):
             rows = in_rank_order([*map(_encoded_updates, kind_events.columns)], kind_events.columns)
             out += b"".join(rows.to_list())
@@ -77,6 +84,7 @@ def _deleted_entity_fields(entity: Node | Relationship) -> list[Any]:
 
 def _encoded_updates(column: UpdateColumn) -> Vector:
     """The bytes of each event of a column."""
+    # A label update has no old value. The fields are the id, the name and these values.
     values = [column.new] if column.old is None else [column.old, column.new]
     count = len(column.ids)
     fields = (
@@ -104,6 +112,7 @@ def _encoded_values(values: Vector) -> list[bytes]:
         data = None if nulls.any() else encoded_cells(values)
     if data is None:
         return [*map(encode_value, boxed(values))]
+    # Cut the bytes into one equally long piece for each value ("V9" is NumPy's type of 9 bytes).
     rows: list[bytes] = np.frombuffer(data, f"V{len(data) // len(values)}").tolist()
     return rows
 
@@ -146,6 +155,7 @@ def _read_fields(data: bytes, position: int) -> tuple[tuple[Any, ...], list[int]
 
 
 def _deleted_entity(entity: str, fields: tuple[Any, ...]) -> Node | Relationship:
+    # The properties follow a node's id and labels, or a relationship's id, type, start and end.
     first_property = 2 if entity == NODE else 4
     properties = dict(zip(fields[first_property::2], fields[first_property + 1 :: 2], strict=True))
     if entity == NODE:
@@ -188,14 +198,20 @@ def _read_updates(data: bytes, start: int, count: int) -> tuple[Any, int]:
 def _run_at(
     data: bytes, start: int, fields: tuple[Any, ...], offsets: list[int], rows_max: int
 ) -> npt.NDArray[np.uint8]:
-    """The bytes of the events from ``start`` on that differ from the first only in numbers."""
+    """The bytes of the events from ``start`` on that differ from the first only in numbers.
+
+    ``fields`` are those of the first event: id, name, and one or two values. ``offsets`` has the
+    start of each field within that event's bytes, and then the event's length. The result has a row
+    for each event, and no rows if the first event's values have no fixed width.
+    """
     width = offsets[-1]
     rows = min(rows_max, (len(data) - start) // width)
     matrix = np.frombuffer(data, np.uint8, rows * width, start).reshape(rows, width)
     other_types = set(map(type, (fields[0], *fields[2:]))) - _FIXED_WIDTH_TYPES
     if other_types and other_types != {driver.Date}:
         return matrix[:0]
-    # The number of fields, the name and all tags must be equal.
+    # The byte positions that must be equal in all rows: those of the number of fields, those of the
+    # name, and the first byte (the tag) of each field. The run ends at the first row that differs.
     layout = [*range(offsets[0]), *range(offsets[1], offsets[2]), *offsets[:-1]]
     differs = (matrix[:, layout] != matrix[0, layout]).any(axis=1)
     return matrix[: differs.argmax()] if differs.any() else matrix
@@ -220,6 +236,7 @@ def _values_in(cells: npt.NDArray[np.uint8], first: Any) -> Vector:
         if (decoded := decoded_cells(data, 0, len(cells))) is not None:
             return decoded[0]
         return objects([read_value(data, start)[0] for start in range(0, len(data), width)])
+    # For null and booleans, the tag is the whole value, so all rows are equal.
     if type(first) not in (int, float):
         return Vector.constant(first, len(cells))
     kind = Kind.INT if type(first) is int else Kind.FLOAT

@@ -6,8 +6,10 @@ number in each round. It skips the remaining lists once a round shows two things
 * Hardly any of the round's vectors were near enough to be scored (``nearest.py`` counts them).
 * The round's vectors were clearly farther than earlier ones, so the lists' ranking is reliable.
 
-Vectors without clusters, outdated centroids and selective filters fail these tests. The search then
-reads all lists, which costs time and not recall.
+Both tests are heuristics, so a skipped list may still hold a true neighbour. Vectors without
+clusters, outdated centroids and selective filters tend to fail the tests, and the search then reads
+more lists, up to all of them. Even that does not make it exact: the distance bounds by which it
+chooses the vectors to score are statistical (``distance_bounds.py``).
 
 An *inverted list* has the vectors that are nearest to one centroid (``index/centroids.py``), and to
 *probe* a list is to read it. A *segment* is an immutable part of the index, whose rows are sorted

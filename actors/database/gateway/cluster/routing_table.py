@@ -1,8 +1,13 @@
 """Builds routing tables for neo4j:// drivers from the current state of the cluster.
 
-A client that names no database uses its home database. Drivers differ in where they refresh that
-database's table when it has expired or its writer is lost. The reply is adapted to each driver, so
-that the driver does not depend solely on the server in its URL:
+A *gateway* is the process beside a server to which drivers connect. A routing table lists the
+gateways to use for writes (WRITE), for reads (READ) and for the next table (ROUTE, the *routers*).
+``routing_table`` builds it from a ``ClusterView``, which is what this gateway knows of one Raft
+group. ``view.home`` is the id of this gateway's own server, and is unrelated to home databases.
+
+A client that names no database uses its *home database*. Drivers differ in where they refresh that
+database's table when it has expired or its writer is lost. ``home_routing_table`` adapts the reply
+to each driver, so that the driver does not depend solely on the server in its URL:
 
 * The Python and JavaScript drivers look for routers in the table *without* a name, but cache a
   table under the name in the reply (``db``). So their reply has no name. The Python driver then
@@ -56,7 +61,8 @@ def routing_table(
     Only the servers near the ``client`` count for the READ role, or those in the first zone of its
     policy that has a healthy one. The table then names that zone under ``policy``.
 
-    An isolated gateway lists the other gateways, because its client may still reach them.
+    A gateway is *isolated* if its own server is cut off from the majority. It then lists the other
+    gateways, because its client may still reach them.
 
     ``view`` belongs to the database's group. The gateways of the other ``groups`` also get the
     ROUTE role, and stand in if the database's group has no gateway. A driver can thus find a
@@ -77,6 +83,7 @@ def routing_table(
     addresses = {server: gateways[server] for server in gateways if _serves(view, server)}
     hosts = {server for group in groups for server in group.servers if _serves(group, server)}
     listed = [server for server in gateways if server in addresses or server in hosts]
+    # A server is *shunned* if it is unhealthy, and a healthy one can answer reads in its place.
     routers = [gateways[server] for server in sorted(listed, key=view.is_shunned)]
     everybody = list(addresses.values()) or routers
     writers = [addresses[leader]] if leader in addresses else everybody if leader else []
@@ -100,7 +107,7 @@ class _Offer(NamedTuple):
 
     servers: list[int]
     zone: str = ""  # the zone of the client's policy that they are in
-    is_in_doubt: bool = False  # a distance is unmeasured, or a near server has answered late
+    is_in_doubt: bool = False  # a distance is unmeasured, or a near server is in ``view.late``
 
 
 def _offer(
@@ -124,7 +131,8 @@ def _offer(
         if _will_be_measured(view, location)
         for server in offered
     )
-    # This gateway's own checks say nothing about the distances from other places.
+    # ``view.late`` has the servers that have just failed this gateway's check of their distance.
+    # That says nothing about other places, so it counts only for a client at this gateway's server.
     late = view.late if locations == [view.home] else set()
     timely = [server for server in offered if server not in late]
     return _Offer(timely or offered, is_in_doubt=is_unmeasured or timely != offered)
@@ -138,6 +146,8 @@ def _will_be_measured(view: ClusterView, server: int) -> bool:
 
 def _serves(view: ClusterView, server: int) -> bool:
     """Whether a server may answer reads, and responds to the leader (if there is a leader)."""
+    # ``view.unheard`` has the members that do not answer the leader. It is ignored if there is no
+    # leader (``serving_leader`` is 0), and for the leader itself.
     is_unheard = server in view.unheard and view.serving_leader not in (0, server)
     return view.may_read(server) and not is_unheard
 

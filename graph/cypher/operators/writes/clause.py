@@ -45,26 +45,31 @@ class WriteOperator(UnaryOperator):
         return None
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
+        """Read the whole input, write for all its rows, and only then yield the output."""
         writer = writer_of(execution)
         chunks = consume(self.input, execution)
         size = self.rows_max(execution) if writer.batch is None else None
-        found: list[Chunk] = []
+        output: list[Chunk] = []
+        # ``execution.partition`` names the column that numbers the outer rows when this operator
+        # runs inside an inner plan, such as a subquery. It is None for an outermost clause. Only
+        # such a clause lets its subqueries cache their results, and checks unique keys at its end.
         with writer.keeping_results() if execution.partition is None else nullcontext():
             for rows in regrouped(chunks, size):
-                found += self.write(execution, rows)
+                output += self.write(execution, rows)
         if execution.partition is None and self.ends_clause:
             writer.check_unique()
-        yield from regrouped(found if self.gives_rows else chunks, execution.chunk_rows)
+        yield from regrouped(output if self.gives_rows else chunks, execution.chunk_rows)
 
     def write(self, execution: Execution, rows: Chunk) -> list[Chunk]:
         """Write for ``rows``, with the outcome of ``row_by_row``."""
         writer = writer_of(execution)
+        # An enclosing clause is already running a batch, and these rows become part of it.
         if writer.batch is not None:
             return in_batch(self.write_rows, execution, rows)
         if rows.length == 1 or not writer.is_optimized:
             return self._output(execution, self.row_by_row(execution, rows))
-        if (found := try_batch(self.write_rows, execution, rows, self.history)) is not None:
-            return found
+        if (batch_output := try_batch(self.write_rows, execution, rows, self.history)) is not None:
+            return batch_output
         # The batch has failed or was not tried. Smaller batches may still be free of conflicts.
         if rows.length > execution.chunk_rows:
             parts = slices(rows, execution.chunk_rows)
@@ -78,5 +83,8 @@ class WriteOperator(UnaryOperator):
             yield from self.write_rows(execution, row)
 
     def _output(self, execution: Execution, chunks: Iterator[Chunk]) -> list[Chunk]:
+        """Run ``chunks`` to its end, and return its rows if this operator ``gives_rows``."""
+        # Iterating over ``chunks`` is what performs the writes. So even if no row is wanted, the
+        # filter must drain the generator; an early return would skip the writes.
         wanted = (chunk for chunk in chunks if self.gives_rows)
         return [*regrouped(wanted, execution.chunk_rows)]

@@ -4,9 +4,11 @@ Consecutive assignments to one entity's properties happen at once, as in Neo4j: 
 p.b = p.a`` swaps the two. Any other item sees what the items before it have written.
 
 An *item* is one comma-separated part of the clause. Its *subject* is the entity that it changes.
-``writer.batch`` is set while many rows are written together (``batches.py``). If an entity then
-occurs in several rows, ``SET n.count = n.count + 1`` is computed in rounds, which are called
-*waves* (``waves.py``).
+
+A *batch* is many rows that are written together (``batches.py``). While one runs, ``writer.batch``
+is the log of its reads and writes, which detects rows that depend on each other. Otherwise it is
+None. If an entity occurs in several rows of a batch, ``SET n.count = n.count + 1`` is computed in
+rounds called *waves*: first for each entity's first row, then for its second (``waves.py``).
 """
 
 from __future__ import annotations
@@ -52,7 +54,7 @@ class UpdateStep:
 
     action: str
     key: str
-    value: Compiled | Vector | None  # a vector has the values for all rows
+    value: Compiled | Vector | None  # a vector has each row's value, from ``_in_waves``
     labels: tuple[str, ...]
     names: tuple[Compiled, ...]  # expressions for dynamic labels or a dynamic property key
 
@@ -63,9 +65,12 @@ class UpdateGroup:
 
     subject: Compiled
     steps: tuple[UpdateStep, ...]
-    # The subject's variable, if the items assign its properties from their old values.
+    # The name of the subject's variable if the items read a property that they also assign: "n" for
+    # ``SET n.count = n.count + 1``. Otherwise None. Such items may need waves.
     accumulates: str | None = None
-    # For a lone ``n[key] = value`` that reads ``n[key]``: the value, with ``OLD_VALUE`` for that.
+    # Set if the only assignment has a computed key and reads its own old value, as in
+    # ``SET n[key] = n[key] + 1``. It is the right-hand side, compiled to read the column
+    # ``waves.OLD_VALUE`` in place of ``n[key]``, so that each wave can supply the previous result.
     from_old_value: Compiled | None = None
 
 
@@ -77,15 +82,17 @@ class UpdateOperator(WriteOperator, kw_only=True):
 
     def write_rows(self, execution: Execution, rows: Chunk) -> Iterable[Chunk]:
         writer = writer_of(execution)
-        batch = BatchRows(execution, rows)
-        recording = batch.reading(execution)
+        # In a batch, ``batch_rows`` tells the log which row accesses which entity, and expressions
+        # that are evaluated with ``recording`` enter their reads there.
+        batch_rows = BatchRows(execution, rows)
+        recording = batch_rows.reading(execution)
         for group in self.groups:
             subject = group.subject.evaluate(rows, recording.context)
             steps = group.steps if writer.batch is None else _in_waves(group, recording, rows)
             for kind, places, ids in _subjects(subject):
                 part = rows if places is None else rows.take(places, len(places))
                 pending = writer.new_step()
-                entities = batch.entities(ids, part)
+                entities = batch_rows.entities(ids, part)
                 # ``SET n = map`` reads which properties n has, in order to remove the others.
                 if writer.batch is not None and group.steps[0].action == "replace":
                     writer.batch.add(Access(Action.READ, SPACES[kind], None, entities))
@@ -96,8 +103,14 @@ class UpdateOperator(WriteOperator, kw_only=True):
 
 
 def _in_waves(group: UpdateGroup, execution: Execution, rows: Chunk) -> Iterable[UpdateStep]:
-    """Return the steps of a batch, with their values computed in waves if that is needed."""
+    """Return the steps of a batch, with their values computed in waves if that is needed.
+
+    A value from waves is a vector with an element for each of ``rows``. It stays aligned with the
+    rows that ``_add`` writes, because ``waves.py`` returns None wherever ``_subjects`` or
+    ``_without_deleted`` would drop or split rows: for null, deleted or mixed subjects.
+    """
     if group.from_old_value is not None:
+        # The steps after the one assignment can only add or remove labels.
         first, *labellings = group.steps
         subject = group.subject.evaluate(rows, execution.context)
         new = named_values_in_waves(execution, rows, subject, first.names[0], group.from_old_value)
@@ -151,6 +164,7 @@ def _add(
         return
     assert step.value is not None
     ids, chunk = _without_deleted(kind, ids, chunk, execution)
+    # A precomputed vector occurs only if no row was dropped (see ``_in_waves``).
     vector = step.value if isinstance(step.value, Vector) else _values(step.value, chunk, execution)
     if step.action == "dynamic_property":
         for key, rows in _named_rows(step, chunk, execution):
