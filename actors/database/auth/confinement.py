@@ -2,6 +2,12 @@
 
 The client asks for this by impersonating ``Confinement.name``. No user can have that name, because
 it contains a colon. The request needs no privilege, since it only takes rights away.
+
+For example, a client that is logged on as an administrator impersonates ``agent:+files:shop``. It
+can then read and write the database ``shop``, change its schema and load files, but it cannot
+manage users or open another database. The *agent* is the client with these narrowed rights, and its
+*login* is the user as whom it has logged on. ``confinement_of`` parses the name, and ``narrowed``
+reduces the login's permissions.
 """
 
 import re
@@ -45,8 +51,9 @@ class Confinement(Struct, frozen=True):
 
 def confinement_of(impersonated: str) -> Confinement | None:
     """Parse ``Confinement.name``. Return None for the name of a user."""
-    found = _NAME.fullmatch(impersonated)
-    return None if found is None else Confinement(found[3], bool(found[1]), bool(found[2]))
+    # The groups are "+files", "+functions" and the name of the database.
+    parts = _NAME.fullmatch(impersonated)
+    return None if parts is None else Confinement(parts[3], bool(parts[1]), bool(parts[2]))
 
 
 def impersonates(impersonated: str) -> bool:

@@ -15,6 +15,11 @@ requires a new format version.
 For example, a role is denied reading ``hr``. DROP DATABASE hr copies that denial to the *free name*
 ``hr``, and a later CREATE DATABASE hr moves it from there to the new database. Each of these two
 steps is a *succession*, and what receives the denials is the *heir*.
+
+The entry point is ``kept_denials``. The *directory* lists the databases, each with a number that is
+never reused. A ``DirectoryChange`` has the new records of created or changed databases (``stored``)
+and the numbers of dropped ones (``dropped``). A user's *home* is the database that is used when the
+client names none.
 """
 
 from collections.abc import Iterable, Iterator
@@ -145,6 +150,7 @@ def _change_of(
             denials = denials_on_names(role, [former])
             removed += denials
         else:
+            # The denials ON HOME are included only if this role is among those leaving their home.
             denials = denials_of(role, [former, *[HOME_DATABASE] * (name in roles_leaving_home)])
         added += (placed(denial, heir) for denial in denials)
     missing = tuple(dict.fromkeys(one for one in added if one not in role.privileges))

@@ -5,7 +5,8 @@ a permission on the label (``GRANT READ ON NODES CONTAINING LABELS :A``), from a
 use the database. Neither half alone is one of our privileges. So both are stored as they were
 written, with the action ``MEMGRAPH`` and their word as the key, and ``translated`` joins them when
 the roles of a user are summed. Where Rayft has no exact equivalent, the translation errs towards
-fewer rights.
+fewer rights. For example, the two grants above together become Rayft's MATCH privilege on nodes
+with the label ``A``. Either of them alone allows no reading.
 
 Source: Memgraph's manual, "Role-based access control" and "Multi-role users", and its
 ``src/auth/models.cpp``.
@@ -99,6 +100,7 @@ def translated(
     # counts. A grant counts only if its role has access to this database; for AUTH, ``manages``
     # decides instead.
     in_memgraph_form: list[RolePrivilege] = []
+    # Whether the user also has grants ON GRAPH in Neo4j's syntax (see ``_of_elements``).
     is_mixed = False
     for role_privileges in roles:
         has_access = any(

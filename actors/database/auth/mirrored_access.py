@@ -1,5 +1,9 @@
 """Makes a standby's users, roles and privileges equal to those of its source.
 
+A *standby* is a cluster that keeps copies of the databases of another cluster, its *source*, and
+can take over from it. ``restored_access.py`` calls ``mirroring`` to compute the change, and
+``losing`` to report who would lose something by it.
+
 A restore only adds (``restored_access.py``). A standby must also lose what its source has taken
 away, or a dropped user would get in again after a take-over. Two things are kept:
 
@@ -26,58 +30,67 @@ def mirroring(
 ) -> tuple[UserChange, list[str]]:
     """Return the change that makes ``present`` like ``source``, and the users left for later.
 
+    ``present`` has the standby's users and roles, and ``asker`` is the user who sends the request.
     A user is left for a later request if its password does not fit into this change. ``numbers``
     maps the numbers of the source's databases to those of their copies.
     """
-    copies = set(numbers.values())
+    copy_numbers = set(numbers.values())
 
     def privileges(
         theirs: Iterable[RolePrivilege], ours: Iterable[RolePrivilege]
     ) -> dict[RolePrivilege, None]:
         """The source's privileges, plus our denials on databases that are no copies."""
+        # Negative numbers are special values, such as ``EVERY_DATABASE``.
         denials = (one for one in ours if one.denied and one.database >= 0)
-        kept = (one for one in denials if one.database not in copies)
+        kept = (one for one in denials if one.database not in copy_numbers)
         return dict.fromkeys((*renumbered(theirs, numbers), *kept))
 
+    # Step 1: for each role, the privileges to add, those to remove, and its new former names.
     roles = []
     for name, role in source.roles.items():
-        held = present.roles.get(name, UserRole())
-        wanted = privileges(role.privileges, held.privileges)
+        local_role = present.roles.get(name, UserRole())
+        wanted = privileges(role.privileges, local_role.privileges)
         change = RoleChange(
             name,
-            tuple(one for one in wanted if one not in held.privileges),
-            tuple(one for one in held.privileges if one not in wanted),
-            tuple(one for one in role.former_names if one not in held.former_names),
+            tuple(one for one in wanted if one not in local_role.privileges),
+            tuple(one for one in local_role.privileges if one not in wanted),
+            tuple(one for one in role.former_names if one not in local_role.former_names),
         )
         if change != RoleChange(name) or name not in present.roles:
             roles.append(change)
+    # Step 2: the users after the change, by name. ``renewed`` are the existing users who need a new
+    # password, and ``created`` the new ones. ``login=0`` marks a password as newly set.
     users = {asker.name: asker} if asker else {}
     renewed: list[User] = []
     created: list[User] = []
     for user in source.all():
-        own = present.named(user.name)
-        granted = privileges(user.privileges, own.privileges if own else ())
+        local_user = present.named(user.name)
+        granted = privileges(user.privileges, local_user.privileges if local_user else ())
         copy = replace(user, login=0, privileges=tuple(granted))
         # The user keeps the local password, or is suspended until the new one is set, or is new.
-        if own and (own == asker or own.password == user.password):
-            users[user.name] = replace(copy, password=own.password, login=own.login)
-        elif own and own.identity == user.identity:
-            users[user.name] = replace(copy, password=own.password, login=own.login, suspended=True)
+        if local_user and (local_user == asker or local_user.password == user.password):
+            users[user.name] = replace(copy, password=local_user.password, login=local_user.login)
+        elif local_user and local_user.identity == user.identity:
+            users[user.name] = replace(
+                copy, password=local_user.password, login=local_user.login, suspended=True
+            )
             renewed.append(copy)
         else:
             created.append(copy)
     # Only the first of these users gets its password in this change.
-    lacking = renewed + created
-    users |= {user.name: user for user in lacking[:1]}
-    needed = {role for user in users.values() for role in user.roles}
-    whole = UserChange(
+    awaiting_password = renewed + created
+    users |= {user.name: user for user in awaiting_password[:1]}
+    roles_in_use = {role for user in users.values() for role in user.roles}
+    # Step 3: the changed users, the dropped users, the changed roles, the dropped roles, and the
+    # names that the source has retired (``identities.py``).
+    whole_change = UserChange(
         tuple(user for user in users.values() if user != present.named(user.name)),
         tuple(user.name for user in present.all() if user.name not in users),
         tuple(roles),
-        tuple(sorted(present.roles.keys() - source.roles.keys() - needed)),
+        tuple(sorted(present.roles.keys() - source.roles.keys() - roles_in_use)),
         tuple(sorted(source.retired - present.retired)),
     )
-    return whole, [user.name for user in lacking[1:]]
+    return whole_change, [user.name for user in awaiting_password[1:]]
 
 
 def losing(change: UserChange, present: Users) -> Iterator[str]:

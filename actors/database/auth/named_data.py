@@ -2,6 +2,10 @@
 
 An import must not move data to a name that the same denials do not cover. Its user may lack SHOW
 PRIVILEGE, so the list has numbers for roles and conditions, and only names that the user may read.
+
+For example, if a role is denied reading ``salary`` of ``Employee`` nodes, an import that stored
+those values under another key would reveal them. ``named_data`` gives that denial as the row
+``[0, "properties", True, "Employee", "salary", ""]``, where 0 stands for the role.
 """
 
 from collections.abc import Iterator

@@ -37,7 +37,10 @@ async def hash_aside(password: str) -> str:
 
 
 async def matches_aside(password: str, kept: str) -> bool:
-    """Check a password without blocking the event loop. The caller limits concurrent calls."""
+    """Check a password without blocking the event loop. The caller limits concurrent calls.
+
+    ``kept`` is the stored hash. The check runs in the first thread unless another check has it.
+    """
     check = partial(passwords.matches, password, kept)
     if _first_is_taken.acquire(blocking=False):
         future = _FIRST.submit(check)
@@ -48,7 +51,8 @@ async def matches_aside(password: str, kept: str) -> bool:
 
 
 def _on_idle_core[T](call: Callable[[], T], caller: int) -> T:
-    # A pool that cannot start a thread runs the call in the caller's.
+    """Lower this thread's priority and run ``call``. ``caller`` is the submitting thread's id."""
+    # A pool that cannot start a thread runs the call in the caller's, whose priority must stay.
     if sys.platform == "linux" and threading.get_ident() != caller:
         with suppress(OSError):
             os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), NICENESS)

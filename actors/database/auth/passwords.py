@@ -18,6 +18,7 @@ import secrets
 
 # Longer passwords are refused, since nobody would type them.
 PASSWORD_BYTES_MAX = 1_024
+# scrypt's parameters: the base-2 logarithm of its cost, its block size, and its parallelism.
 _LOG_N = 14
 _R = 8
 _P = 5
@@ -46,6 +47,7 @@ def is_hash(text: str) -> bool:
 
 def blank_hashes(data: bytes) -> bytes:
     """Overwrite the salt and digest of each hash in ``data`` with zeros, keeping its length."""
+    # "A" is the base64 digit for zero.
     return re.sub(
         rb"(\$scrypt\$ln=\d+,r=\d+,p=\d+)\$([\w+/-]+)\$([\w+/-]+)",
         lambda found: b"$".join((found[1], b"A" * len(found[2]), b"A" * len(found[3]))),

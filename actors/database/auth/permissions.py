@@ -3,6 +3,10 @@
 ``Permissions`` is built for one version of the roles, and caches its results. It is thread-safe
 without locks: two threads may compute the same result, which is harmless.
 
+For example, ``Permissions(roles).in_database(3, is_home=False)`` gives an ``Allowed`` for database
+number 3. Its ``allows`` decides actions such as CREATE INDEX, and its ``restrictions`` tell the
+graph engine which nodes, relationships and properties the user may read and write.
+
 A *place* is what a privilege is stored under: a database's number, or one of the special numbers
 ``EVERY_DATABASE`` (ON GRAPH *), ``HOME_DATABASE`` and ``FREE_NAME``.
 """
@@ -162,6 +166,7 @@ class Permissions:
         is_home = is_home and self.has_home_privileges
         if not (is_named or is_home):
             return self.general
+        # All databases that no privilege names share one cache entry, under ``EVERY_DATABASE``.
         key = (number if is_named else EVERY_DATABASE, is_home)
         allowed = self._allowed.get(key)
         if allowed is None:

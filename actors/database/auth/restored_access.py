@@ -12,6 +12,10 @@ In this module, ``saved`` is the backup's users and roles, and ``present`` is th
 ``record`` is a database as the backup describes it, and its ``target`` is the database here into
 which it is restored. A *namesake* is a user of the other cluster with the same name, who may be
 another person.
+
+For example, the backup denies the role ``intern`` reading ``hr``, and ``hr`` is restored as
+``hr2``. The role ``intern`` of this cluster then gets that denial on ``hr2``. The entry point is
+``decide_access``, which returns the change for the log and a report for the client.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -179,6 +183,7 @@ def _mirrored(
     numbers: Mapping[int, int],
     asker: User | None,
 ) -> tuple[UserChange | None, AccessReport]:
+    """Decide a standby's request, which makes ``users`` equal to ``saved`` and may also remove."""
     change, waiting = mirroring(saved, users, numbers, asker)
     after = users.changed(change, 0)
     if asker and not after.is_administrator(after.named(asker.name) or asker):
@@ -444,6 +449,7 @@ class _AccessMerge:
         return {one.denied for one in (*held, *added)} == {True}
 
     def _add_roles(self, saved: Users, numbers: Mapping[int, int]) -> None:
+        """Create the missing roles, and add the backup's privileges to all changeable roles."""
         for name, role in saved.roles.items():
             if role is FIRST_ROLES.get(name):
                 continue

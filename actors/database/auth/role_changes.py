@@ -1,6 +1,14 @@
 """Requests to change roles and privileges, and the leader's decision on each.
 
 ``user_changes.decide`` calls the functions in ``DECIDERS``, and checks what must hold afterwards.
+Each returns the ``UserChange`` for the log or None for no effect, or raises ``GraphError``. For
+example, ``GRANT ACCESS ON DATABASE a, b TO r`` is expanded to two ``RolePrivilege`` values, and the
+change adds those that the role ``r`` lacks.
+
+Statements come in Neo4j's syntax or in Memgraph's (``memgraph_privileges.py``). In Memgraph's, a
+new privilege may also replace earlier ones. A *grantee* is the role or user that a statement
+changes. A *free name* is a name that no database has now, but on which denials wait for the next
+database to get it (``kept_denials.py``).
 
 In the functions about privileges, ``named`` holds the privileges that a statement mentions, and
 ``held`` those that the grantee already has. ``default`` is the number of the default database.
@@ -122,6 +130,7 @@ def _create(change: CreateRole, users: Users, directory: DatabaseDirectory) -> U
     created = RoleChange(change.name, _living(copied, directory), former_names=former)
     if not exists:
         return UserChange(roles=(created,))
+    # OR REPLACE: the old role is dropped first, and its members do not get the new one.
     return UserChange(_members(users, change.name), roles=(created,), dropped_roles=(change.name,))
 
 
@@ -210,6 +219,7 @@ def _change_privileges(
             tuple(each for each in to_add if each not in held),
             tuple(each for each in to_remove if each in held),
         )
+        # Skip a grantee for whom nothing is added or removed.
         if difference == RoleChange(name):
             continue
         if user is not None:
@@ -417,6 +427,7 @@ def _places(
             continue
         elif name.lower() != SYSTEM_DATABASE:
             raise refused(f"There is no database '{name:.100}'", codes.DATABASE_NOT_FOUND)
+        # GRANT ACCESS ON DATABASE system is accepted and stores nothing: all users have it.
         elif (change.verb, change.action) != ("GRANT", PrivilegeAction.ACCESS):
             raise refused(
                 "The database 'system' has no privileges of its own: every user has ACCESS to it, "
@@ -433,6 +444,7 @@ def _living(
 
 
 def _is_dropped(number: int, directory: DatabaseDirectory) -> bool:
+    """Whether a database was dropped. That is false for special values, which are negative."""
     return number >= 0 and directory.numbered(number) is None
 
 

@@ -3,6 +3,10 @@
 Every backup holds the denials on its databases, because a grant ON GRAPH * would otherwise open a
 restored database to those who were denied it. Only on request does it hold all users and roles.
 Both are values of ``Users``, to which the archived log can be applied.
+
+A *denial* is a DENY privilege. A privilege's *place* is a database's number, or a negative special
+value: ``EVERY_DATABASE``, ``HOME_DATABASE`` or ``FREE_NAME``. A *free name* is a name that no
+database has now, and whose denials wait for the next database to get it (``kept_denials.py``).
 """
 
 import json
@@ -62,9 +66,8 @@ def renumbered(
 def denials_of(role: UserRole, places: Iterable[int]) -> list[RolePrivilege]:
     """A role's denials on the databases with these numbers, without those on the DBMS."""
     denials = (one for place in places for one in role.by_database.get(place, ()) if one.denied)
-    denials = (
-        one for one in denials if one != NO_DEFAULT_DATABASE
-    )  # only a marker; it denies nothing
+    # ``NO_DEFAULT_DATABASE`` is stored as a denial, but is only a marker and denies nothing.
+    denials = (one for one in denials if one != NO_DEFAULT_DATABASE)
     scopes = PrivilegeScope.DATABASE, PrivilegeScope.GRAPH
     return [one for one in denials if DEFINITIONS[one.action].scope in scopes]
 

@@ -4,6 +4,11 @@ A gateway makes one of these values from a command (``gateway/commands/users.py`
 password hashed already, and sends it as a PackStream map. ``decide`` computes the new state of the
 affected users, or refuses; only that result goes through the log.
 
+``decide`` looks up the function for the request's type in ``_DECIDERS``, or in ``role_changes.py``
+for roles and privileges. ``asker`` is the user who sends the request. A new password is stored with
+``login=0``, which is replaced by the index of the log entry when that is applied, and so ends the
+user's existing connections (``users.py``).
+
 A cluster that has an administrator always keeps one who can log on: otherwise everybody would be
 locked out. docs/guides/users.md says how to recover from a lost password.
 """
@@ -195,6 +200,7 @@ def decide(
     decided = _decided(change, users, directory, asker, unique)
     if decided is None:
         return None
+    # Try the change on a copy. The 0 takes the place of the log index, which is not known yet.
     after = users.changed(decided, 0)
     if after.roles_bytes > max(ROLES_BYTES_MAX, users.roles_bytes):
         decided = _with_room(change, users, directory, asker, unique)
@@ -221,6 +227,7 @@ def _decided(
     decided = _DECIDERS[type(change)](change, users, asker)
     if decided is None:
         return None
+    # Renaming, creating or dropping a user also affects ids, and the privileges about that user.
     if isinstance(change, RenameUser):
         return identities.renamed(decided, users, has_ids=bool(unique))
     is_new = isinstance(change, FirstAdministrator) and users.named(change.name) is None

@@ -2,6 +2,10 @@
 
 The rules of a time zone can change. So such a constant keeps the UTC offset that it had when the
 privilege was given.
+
+For example, a GRANT has a condition on noon of some future day in Europe/Berlin, and that zone's
+offset is changed afterwards. The same text in a REVOKE then gives another constant, which does not
+equal the stored one. ``held_as`` finds the stored privilege nevertheless.
 """
 
 from collections.abc import Collection, Iterable
@@ -22,6 +26,8 @@ from rayft.graph.values.temporal.values import epoch_nanos, local_nanos, zone_na
 def held_as(named: Iterable[RolePrivilege], held: Collection[RolePrivilege]) -> list[RolePrivilege]:
     """The held privileges that differ from named ones only by a change of a zone's rules.
 
+    ``named`` are the privileges that a statement names, and ``held`` those that are stored.
+
     A REVOKE with the words of the GRANT names the same local time, and one with the same parameter
     names the same instant.
     """
@@ -39,6 +45,8 @@ def _forms(privilege: RolePrivilege) -> list[RolePrivilege]:
     constant = condition.value
     forms = []
     for nanos_of in (local_nanos, epoch_nanos):
+        # Replace each zoned date-time by [kind of form, nanoseconds, zone], which has no offset.
+        # The constant is one value or a list of values.
         members = [
             [nanos_of.__name__, str(nanos_of(member)), zone_name(member.tzinfo)]
             if isinstance(member, DateTime) and zone_name(member.tzinfo)
