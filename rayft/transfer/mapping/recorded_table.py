@@ -27,9 +27,10 @@ _DAY_OF_MONTH: Final = r"(?:0[1-9]|[12]\d|3[01])"
 _DAY: Final = (
     rf"{_YEAR}[-_. ]?{_MONTH}[-_. ]?{_DAY_OF_MONTH}|{_DAY_OF_MONTH}[-_.]{_DAY_OF_MONTH}[-_.]{_YEAR}"
 )
-_TIME: Final = r"[-_ T]?[0-2]\d(?:[-_.:]?[0-5]\d){1,2}Z?"
+_TIME: Final = r"[-_ T]?[0-2]\d(?:[-_.:]?[0-5]\d){1,2}(?:[-_.]\d{3,9})?Z?"
+_COPY_NUMBER: Final = re.compile(r" \(\d{1,3}\)$")
 # What a name gains when a table is exported on another day, or is downloaded a second time.
-_VERSION_MARK: Final = re.compile(rf"(?<!\d)(?:{_DAY})(?:{_TIME})?(?!\d)| \(\d{{1,3}}\)$")
+_VERSION_MARK: Final = re.compile(rf"(?<!\d)(?:{_DAY})(?:{_TIME})?(?!\d)|{_COPY_NUMBER.pattern}")
 
 
 class FileVersion(msgspec.Struct, frozen=True, array_like=True):
@@ -150,6 +151,9 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
         Once the user has said that two names mean the same table, all similar names do.
         """
         is_same_name = _without_version(name) == _without_version(self.name)
+        if name != self.name and any(map(_COPY_NUMBER.search, (name, self.name))):
+            # A browser also numbers unrelated downloads, such as two files called data.csv.
+            is_same_name &= {*header} >= {*self.header} or {*header} <= {*self.header}
         if container and self.container:
             is_same_name &= _without_version(container) == _without_version(self.container)
         return bool(is_same_name or self.former_names) and self.describes(name, header)

@@ -36,6 +36,7 @@ def pay(command: Command, amounts: list[int], flags: str = "", status: int = 0) 
         ("customers", "customers (1)"),
         ("customers", "customers-2027-01-11"),
         ("customers_20270110_0830", "customers_20270111_0915"),
+        ("customers_20270110_083000_123", "customers_20270111_083007_956"),
         ("Customers 10-01-2027", "customers 11-01-2027 (2)"),
     ],
 )
@@ -58,6 +59,14 @@ def test_a_similar_name_overwrites_nothing(
     load(command, f"{second}.csv", "id,name\n1,Bo\n", mode, status=1)
     assert f"--same-as {second}={first}" in command.said
     assert command.graph.values(NAMES) == ["Class Ada"]
+
+
+@pytest.mark.parametrize("mode", ["", "--refresh"])
+def test_another_download_of_the_same_name_overwrites_nothing(command: Command, mode: str) -> None:
+    load(command, "data.csv", "id,name,age\n1,Ada,36\n")
+    load(command, "data (1).csv", "id,name,price\n1,Tea,4\n", mode, status=1)
+    assert "Is it the same table?" in command.said
+    assert command.graph.values("MATCH (n) RETURN n.name") == ["Ada"]
 
 
 @pytest.mark.parametrize(
