@@ -205,7 +205,7 @@ def merged_changes(
     return (*(TableChange(*each) for each in tables), *(LoadChange(*each) for each in loads))
 
 
-def _merged[Name: (TableName, str), Record](
+def _merged[Name: TableName | str, Record](
     base: Mapping[Name, Record],
     parent: Mapping[Name, Record],
     branch: Mapping[Name, Record],
