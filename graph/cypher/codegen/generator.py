@@ -89,7 +89,9 @@ class Generator(SourceCode):
         producer_of: Callable[[Plan], Producer],
         procedures: Procedures,
         functions: Functions,
+        *,
         is_piece: bool,
+        is_read_only: bool,
     ) -> None:
         super().__init__()
         self._producer_of = producer_of
@@ -100,6 +102,8 @@ class Generator(SourceCode):
         self.results_wait = False
         # Whether the function runs for many rows on one overlay (``pieces.py``).
         self.is_piece = is_piece
+        # Whether the graph stays the same while the function runs.
+        self.is_read_only = is_read_only
         # The name of the variable that counts down the steps until the next check of the limits.
         self._steps = self.initial(str(FIRST_STEPS))
 

@@ -26,6 +26,7 @@ from rayft.graph.cypher.algebra.properties import below_run
 from rayft.graph.cypher.codegen.embedded import embedded
 from rayft.graph.cypher.codegen.expressions import condition, evaluate_boxed
 from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Row, Value
+from rayft.graph.cypher.codegen.repeated_search import EXPAND_STEPS, RepeatedSearch
 from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.cypher.codegen.shortest import shortest_path
 from rayft.graph.cypher.codegen.source import tuple_of
@@ -41,9 +42,6 @@ from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.reading.single import OPPOSITE
 from rayft.graph.values.references import PathRef, RelationshipRef
 from rayft.graph.values.vector import Kind
-
-# The cost of fetching a node's relationships, in steps (loop iterations of generated code).
-_EXPAND_STEPS = 2
 
 
 def _node(code: str) -> Value:
@@ -74,7 +72,7 @@ def _loop_over_relationships(
     """
     relationships, neighbours, relationship, neighbour = (g.local() for _ in range(4))
     if g.repeats:
-        g.charge(_EXPAND_STEPS)
+        g.charge(EXPAND_STEPS)
     expander = g.accessor("expander", *_direction_and_types(plan))
     g.line(f"{relationships}, {neighbours} = {expander}({node})")
     pairs = f"{relationship}, {neighbour}", f"zip({relationships}, {neighbours})"
@@ -183,7 +181,7 @@ def _lookup_by_value(
         nodes = [g.entity(row[name], Kind.NODE) for name in known if name is not None]
         blocks.enter_context(g.where_present(*nodes))
         values = tuple_of([evaluate_boxed(g, value, row) for value in equal.values()])
-        g.charge(_EXPAND_STEPS)
+        g.charge(EXPAND_STEPS)
         find = NeighbourTables.candidates_between if plan.into else NeighbourTables.candidates
         pairs = g.assign(g.call(find, tables, *[node.code for node in nodes], values))
         blocks.enter_context(g.loop(f"{relationship}, {neighbour}", pairs, enclosing.stops, pairs))
@@ -209,7 +207,7 @@ def _expand_into(g: Generator, plan: p.Expand, enclosing: Enclosing) -> Iterator
             relationship = g.local()
             between = g.accessor("connector", *_direction_and_types(plan))
             g.line(f"{relationships}, {looked_at} = {between}({source.code}, {target.code})")
-            g.charge(f"({looked_at} >> 4) + {_EXPAND_STEPS}")
+            g.charge(f"({looked_at} >> 4) + {EXPAND_STEPS}")
             with (
                 g.loop(relationship, relationships, enclosing.stops),
                 g.where(*_uniqueness_tests(g, relationship, plan.distinct_from, row)),
@@ -222,7 +220,7 @@ def _degree(g: Generator, plan: p.Degree, enclosing: Enclosing) -> Iterator[Row]
     with g.rows(plan.input, enclosing) as row:
         source = g.entity(row[plan.source], Kind.NODE)
         direction_and_types = ", ".join(map(g.constant, _direction_and_types(plan)))
-        g.charge(_EXPAND_STEPS)
+        g.charge(EXPAND_STEPS)
         degree = f"graph.node_degree({source.code}, {direction_and_types})"
         count = g.assign(f"{g.unless_null(degree, source)} or 0")
         # Unless the plan wants every row, drop those whose count is 0.
@@ -310,13 +308,20 @@ def _variable_length_search(
     g: Generator, plan: p.VariableExpand, enclosing: Enclosing
 ) -> Iterator[Row]:
     # If only the end nodes matter, visit each node once instead of enumerating the paths.
-    search = (
-        _reachable_nodes if plan.reach and plan.minimum <= 1 and plan.ends_like_walks else _trails
-    )
+    needs_only_ends = plan.reach and plan.minimum <= 1 and plan.ends_like_walks
+    search = _reachable_nodes if needs_only_ends else _trails
     with g.rows(plan.input, enclosing) as row:
         source = g.entity(row[plan.source], Kind.NODE)
         exists = [f"graph.has_node({source.code})"] if plan.minimum == 0 else []
         target = g.entity(row[plan.target], Kind.NODE) if plan.into else None
+        if needs_only_ends and target is not None and _may_share_search(g, plan):
+            expander = g.accessor("expander", *_direction_and_types(plan))
+            lengths = map(g.constant, (plan.minimum, plan.maximum))
+            shared = g.initial(g.call(RepeatedSearch, "run", expander, *lengths))
+            reaches = g.call(RepeatedSearch.reaches, shared, source.code, target.code)
+            with g.where_present(source, target), g.where(*exists, reaches):
+                yield {**row, plan.target: _node(target.code)}
+            return
         with (
             g.where_present(source),
             g.where(*exists),
@@ -324,6 +329,12 @@ def _variable_length_search(
             g.where(*([] if target is None else [f"{node} == {target.code}"])),
         ):
             yield {**row, plan.target: _node(node), **added}
+
+
+def _may_share_search(g: Generator, plan: p.VariableExpand) -> bool:
+    """Whether what a search reaches depends only on its source, and its lengths are not needed."""
+    depends_on_row = plan.test is not None or plan.distinct_from or plan.longest is not None
+    return g.is_read_only and not depends_on_row and plan.length is None
 
 
 @contextmanager

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.effects import is_repeatable_subquery
+from rayft.graph.cypher.algebra import effects
 from rayft.graph.cypher.codegen import (
     aggregation,
     ordering,
@@ -158,7 +158,11 @@ def new_generator(
         if (name in functions and not is_piece) or name.startswith("apoc.cypher."):
             raise NotGeneratedError(f"the statement calls {name}()")
     return Generator(
-        _producer_in_piece if is_piece else _producer_of, procedures, functions, is_piece
+        _producer_in_piece if is_piece else _producer_of,
+        procedures,
+        functions,
+        is_piece=is_piece,
+        is_read_only=not (is_piece or effects.writes(plan)),
     )
 
 
@@ -178,7 +182,7 @@ def _producer_in_piece(plan: p.Plan) -> Producer:
     if isinstance(plan, p.DynamicLabelScan) and plan.every:
         return scans.dynamic_label_scan
     producer = _producer_of(plan)
-    if is_repeatable_subquery(plan) or isinstance(plan, p.CountStore):
+    if effects.is_repeatable_subquery(plan) or isinstance(plan, p.CountStore):
         return partial(kept.kept_subquery, producer)
     return producer
 
