@@ -56,7 +56,8 @@ def changed_names(
 
     ``old`` and ``new`` each pair a catalog with its table. Names come in the new catalog's order.
     """
-    (old_names, old_table), (new_names, new_table) = old, new
+    old_names, old_table = old
+    new_names, new_table = new
     if old_table is new_table:
         return
     ids_by_name: dict[str, list[IntArray]] = {}

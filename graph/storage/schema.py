@@ -349,13 +349,14 @@ class Schema:
     def _forked(self) -> Schema:
         """Return a copy whose tables may be changed without affecting this schema."""
         duplicate = copy(self)
-        duplicate.indexes, duplicate.constraints = forked(self.indexes), forked(self.constraints)
-        duplicate.by_label, duplicate.by_type = forked(self.by_label), forked(self.by_type)
-        duplicate._by_key, duplicate._by_form = forked(self._by_key), forked(self._by_form)
-        duplicate._infos_by_subject, duplicate._constraints_by_subject = (
-            forked(self._infos_by_subject),
-            forked(self._constraints_by_subject),
-        )
+        duplicate.indexes = forked(self.indexes)
+        duplicate.constraints = forked(self.constraints)
+        duplicate.by_label = forked(self.by_label)
+        duplicate.by_type = forked(self.by_type)
+        duplicate._by_key = forked(self._by_key)
+        duplicate._by_form = forked(self._by_form)
+        duplicate._infos_by_subject = forked(self._infos_by_subject)
+        duplicate._constraints_by_subject = forked(self._constraints_by_subject)
         duplicate.guarded = Guarded(*map(forked, self.guarded))
         duplicate.guarded_unique = Guarded(*map(forked, self.guarded_unique))
         duplicate.enforcing = forked(self.enforcing)

@@ -50,7 +50,9 @@ from rayft.graph.values.temporal.values import UNIX_EPOCH_ORDINAL, epoch_nanos
 
 Values = Sequence[Any]
 
-_TEXT, _INT64, _FLOAT64 = pa.string(), pa.int64(), pa.float64()
+_TEXT = pa.string()
+_INT64 = pa.int64()
+_FLOAT64 = pa.float64()
 
 
 class ArrowColumns:

@@ -154,7 +154,8 @@ class DigestWatch:
 
     def asked(self, index: int, *roots: Root | StoredRoot) -> None:
         """Start computing the one digest of ``roots``, the graphs as of log index ``index``."""
-        self._asked_index, self._asked_when = index, self._clock()
+        self._asked_index = index
+        self._asked_when = self._clock()
         with self._lock:
             self._waiting_graphs = (index, roots)
             if self.is_busy:
@@ -172,7 +173,8 @@ class DigestWatch:
                 if self._waiting_graphs is None:
                     self.is_busy = False
                     return
-                (index, roots), self._waiting_graphs = self._waiting_graphs, None
+                index, roots = self._waiting_graphs
+                self._waiting_graphs = None
                 self._scrub_round += 1
                 scrub_round = self._scrub_round
             throttle = self._new_throttle()

@@ -283,7 +283,8 @@ class JobBoard:
     def _check_rate(self, id: str) -> None:
         """Count a job's report, and raise ``GraphError`` if it has sent too many this minute."""
         if (minute := int(self._clock() // 60)) != self._minute:
-            self._minute, self._reports_this_minute = minute, Counter()
+            self._minute = minute
+            self._reports_this_minute = Counter()
         self._reports_this_minute[id] += 1
         if self._reports_this_minute[id] > REPORTS_PER_MINUTE_MAX:
             raise GraphError(

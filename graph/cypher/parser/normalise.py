@@ -125,7 +125,8 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
     for match in counted_tokens(TOKEN_PATTERN.finditer(text), text):
         group = match.lastgroup
         if group == "word":
-            before_word, before = before, _classify_word(match["word"].upper(), before)
+            before_word = before
+            before = _classify_word(match["word"].upper(), before)
             if before in _VERBATIM and before_word == _VERBATIM[before]:
                 return text, {}
             if depth == floor and _begins_clause(before_word, before, text, match.end()):

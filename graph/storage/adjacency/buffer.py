@@ -110,7 +110,8 @@ class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
         return self._batches[-1].groups.setdefault(number, group)
 
     def __setitem__(self, number: int, group: AdjacencyGroup) -> None:
-        self.base[number], self._merged_batch_counts[number] = group, len(self._batches)
+        self.base[number] = group
+        self._merged_batch_counts[number] = len(self._batches)
 
     def __delitem__(self, number: int) -> None:
         del self.base[number]

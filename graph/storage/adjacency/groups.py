@@ -150,8 +150,11 @@ class AdjacencyGroup:
 
     def copy(self, epoch: Epoch | None) -> AdjacencyGroup:
         duplicate = AdjacencyGroup.__new__(AdjacencyGroup)
-        duplicate.epoch, duplicate.runs, duplicate.size = epoch, self.runs, self.size
-        duplicate.dead, duplicate.nodes_with_dead = self.dead, self.nodes_with_dead
+        duplicate.epoch = epoch
+        duplicate.runs = self.runs
+        duplicate.size = self.size
+        duplicate.dead = self.dead
+        duplicate.nodes_with_dead = self.nodes_with_dead
         duplicate.latest_count = count = self.latest_count
         duplicate.latest = (self.latest or self.decode()).copy() if count else {}
         duplicate.patch = duplicate._sorted_latest = duplicate._hub_cache = None

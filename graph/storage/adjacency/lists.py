@@ -113,7 +113,8 @@ class Adjacency:
         twin = Adjacency.__new__(Adjacency)
         twin.epoch, groups = epoch, self.groups
         twin.groups = groups.fork() if type(groups) is BufferedGroups else forked_chunks(groups)
-        twin._copies, twin._slow_read_costs = self._copies.copy(), self._slow_read_costs
+        twin._copies = self._copies.copy()
+        twin._slow_read_costs = self._slow_read_costs
         twin.packing = self.packing
         return twin
 

@@ -217,10 +217,10 @@ def matrix_of(
         return matrix_between(targets, sources)
     if direction == "both":
         is_not_loop = sources != targets
-        sources, targets = (
-            np.append(sources, targets[is_not_loop]),
-            np.append(targets, sources[is_not_loop]),
-        )
+        reversed_sources = targets[is_not_loop]
+        reversed_targets = sources[is_not_loop]
+        sources = np.append(sources, reversed_sources)
+        targets = np.append(targets, reversed_targets)
     return matrix_between(sources, targets)
 
 

@@ -92,7 +92,8 @@ def _global_ranks(runs: list[list[Any]], check: Check) -> list[IntArray]:
         round_ranks += keys_before
         for ranks_of_run, piece in zip(ranks, pieces, strict=True):
             count = piece.stop - piece.start
-            ranks_of_run[piece], round_ranks = round_ranks[:count], round_ranks[count:]
+            ranks_of_run[piece] = round_ranks[:count]
+            round_ranks = round_ranks[count:]
         starts = ends
         keys_before = keys_before + len(distinct)
     return ranks

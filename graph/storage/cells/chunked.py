@@ -363,11 +363,9 @@ class CellChunk:
             patch = None
         with _load_lock:
             if not self.is_read:  # otherwise another thread has loaded the chunk first
-                self._arrays, self.views, self.extent = (
-                    unpatched._arrays,
-                    unpatched.views,
-                    unpatched.extent,
-                )
+                self._arrays = unpatched._arrays
+                self.views = unpatched.views
+                self.extent = unpatched.extent
                 self.patch = patch
                 self.is_read = True
 
@@ -461,7 +459,9 @@ class CellChunk:
         ``arrays`` must hold this chunk's cells with its patch applied.
         """
         duplicate = CellChunk(None, arrays, self.digest, self.codes)
-        duplicate.counts, duplicate.origin, duplicate.stored = self.counts, self.origin, self.stored
+        duplicate.counts = self.counts
+        duplicate.origin = self.origin
+        duplicate.stored = self.stored
         return duplicate
 
     def copied_arrays(self) -> Arrays:
@@ -476,11 +476,15 @@ class CellChunk:
         duplicate = CellChunk.__new__(CellChunk)
         duplicate.patch = patch
         duplicate._family = self._family or self.family()
-        duplicate.epoch, duplicate._arrays, duplicate.views = epoch, self._arrays, self.views
+        duplicate.epoch = epoch
+        duplicate._arrays = self._arrays
+        duplicate.views = self.views
         duplicate.digest = duplicate.codes = duplicate.counts = duplicate.common = (
             duplicate.stored
         ) = None
-        duplicate.origin, duplicate.extent, duplicate.is_read = self.origin, self.extent, True
+        duplicate.origin = self.origin
+        duplicate.extent = self.extent
+        duplicate.is_read = True
         return duplicate
 
     def family(self) -> ChunkFamily:
@@ -559,7 +563,8 @@ def base_chunk(base: Block, layout: Layout) -> CellChunk:
     if cached is None or cached.extent is not extent or len(cached.views) != len(layout):
         assert extent is not None
         cached = CellChunk(None, _views_of_block(base, extent.read(), layout))
-        cached.extent, base.parsed = extent, cached
+        cached.extent = extent
+        base.parsed = cached
     found: CellChunk = cached
     return found
 

@@ -104,7 +104,9 @@ class Column(Chunked, TaggedCells):
     def reader(self, fallback: Callable[[int], Any]) -> Callable[[int], Any]:
         """Return a function like ``value`` that falls back to ``fallback`` for missing chunks."""
         view = Column.__new__(Column)
-        view.chunks, view.heap, view._fallback = self.chunks, self.heap, fallback
+        view.chunks = self.chunks
+        view.heap = self.heap
+        view._fallback = fallback
         return view.value
 
     def vector(self, ids: IntArray) -> Vector:

@@ -151,7 +151,8 @@ class TextSearch:
         if not 0 < len(self._text) <= _TEXT_CHARS_MAX:
             return
         if (pages := self.dictionary.heap.pages) is not self._pages:
-            self._pages, self._requests_by_page = pages, np.zeros(len(pages), dtype=np.int64)
+            self._pages = pages
+            self._requests_by_page = np.zeros(len(pages), dtype=np.int64)
             self._ends = np.array([page.first + page.count for page in pages], dtype=np.int64)
         # A checkpoint may have added pages in the meantime.
         if pages and self._ends[-1] > len(self._outcomes):

@@ -146,10 +146,8 @@ class CellPages:
             chunk_starts = np.zeros(length, dtype=np.int64)
             for window_number, (_, positions) in enumerate(field[:-1]):
                 indexes = self._index.rows(np.array(list(positions)))
-                self._window_of[indexes], chunk_starts[indexes] = (
-                    window_number,
-                    list(positions.values()),
-                )
+                self._window_of[indexes] = window_number
+                chunk_starts[indexes] = list(positions.values())
             self._fields.append(([array for array, _ in field], chunk_starts))
         patches = {n: patch for n in sorted(chunks) if (patch := chunks[n][0]) is not None}
         ids, self._patched_cells = (

@@ -99,7 +99,8 @@ class SparseCells(TaggedCells):
         duplicate.epoch = epoch
         duplicate.chunks = forked_chunks(self.chunks)
         duplicate.totals = self.totals.copy()
-        duplicate._own_pages, duplicate._cached_lists = set(), self._cached_lists.copy()
+        duplicate._own_pages = set()
+        duplicate._cached_lists = self._cached_lists.copy()
         return duplicate
 
     # reads
@@ -173,7 +174,8 @@ class SparseCells(TaggedCells):
             hits = cell_list.ids[positions] == ids[rows]
             rows = rows[hits]
             positions = positions[hits]
-            tags[rows], cells[rows] = cell_list.tags[positions], cell_list.cells[positions]
+            tags[rows] = cell_list.tags[positions]
+            cells[rows] = cell_list.cells[positions]
         return tags, cells
 
     def in_chunks(self, name: int, numbers: Iterable[int]) -> CellList:

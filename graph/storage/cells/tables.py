@@ -99,11 +99,9 @@ class CellTable[Dense: (Column, Bitmap)]:
             self._build_dense_names()
         twin = type(self)(epoch)
         twin._shared_by_copies = self._shared_by_copies
-        twin.arrays, twin.sparse, twin._dense_names = (
-            forked(self.arrays),
-            self.sparse,
-            self._dense_names,
-        )
+        twin.arrays = forked(self.arrays)
+        twin.sparse = self.sparse
+        twin._dense_names = self._dense_names
         twin.has_many_names, twin.packing = self.has_many_names, self.packing
         return twin
 

@@ -378,9 +378,11 @@ class IndexRun:
         is_old = np.ones(size, dtype=np.bool_)
         is_old[added_positions] = False
         all_entries = np.empty(size, dtype=f"S{max(self.width, other.width)}")
-        all_entries[is_old], all_entries[added_positions] = entries, added
+        all_entries[is_old] = entries
+        all_entries[added_positions] = added
         all_owners = np.empty(size, dtype=np.int64)
-        all_owners[is_old], all_owners[added_positions] = owners, added_owners
+        all_owners[is_old] = owners
+        all_owners[added_positions] = added_owners
         return IndexRun(all_entries, all_owners)
 
 
@@ -486,6 +488,7 @@ def merged_ids(parts: list[tuple[ByteArray, IntArray]]) -> IntArray:
         for other_entries, _ in parts:
             if other_entries is not entries:
                 positions += places_of(other_entries, entries)
-        ids[positions], is_unfilled[positions] = owners, False
+        ids[positions] = owners
+        is_unfilled[positions] = False
     ids[is_unfilled] = parts[-1][1]
     return ids

@@ -94,7 +94,8 @@ def _subjects_to_scan(
     """
     new_rules: dict[tuple[str, str | None], list[ConstraintInfo]] = defaultdict(list)
     if after.is_closed and not before.is_closed:
-        new_rules[NODE, None], new_rules[RELATIONSHIP, None] = [], []
+        new_rules[NODE, None] = []
+        new_rules[RELATIONSHIP, None] = []
     for step in write_set.steps:
         if isinstance(step, CreateConstraint) and step.spec.is_dependent:
             if rule := after.constraints.get(step.spec.resolved_name()):

@@ -107,7 +107,9 @@ def outcomes(schema, batches):
 @pytest.mark.slow
 @pytest.mark.parametrize("schema", [_SCHEMA, (*_SCHEMA, _REQUIRED)], ids=["plain", "required"])
 def test_a_chain_equals_its_statements_one_by_one(monkeypatch, schema):
-    lengths, chain, rng = [], intake.Intake._run_as_chain, Random(2)
+    lengths = []
+    chain = intake.Intake._run_as_chain
+    rng = Random(2)
     monkeypatch.setattr(Engine, "code_generation", ALWAYS)
     monkeypatch.setattr(
         intake.Intake, "_run_as_chain", lambda *a: lengths.append(chain(*a)) or lengths[-1]
@@ -131,7 +133,9 @@ def test_a_chain_of_restricted_users_shows_none_of_them_another_ones_hidden_writ
         restrictions_of(everything | privileges("SET PROPERTY", labels=["x"], denied=True)),
         None,
     )
-    chains, chain, context_of = [], intake.Intake._run_as_chain, Executor.context_of
+    chains = []
+    chain = intake.Intake._run_as_chain
+    context_of = Executor.context_of
 
     def user_of(request):
         """The user changes after nine requests, and so also within a batch."""
