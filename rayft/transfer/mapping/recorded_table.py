@@ -27,7 +27,7 @@ _DAY_OF_MONTH: Final = r"(?:0[1-9]|[12]\d|3[01])"
 _DAY: Final = (
     rf"{_YEAR}[-_. ]?{_MONTH}[-_. ]?{_DAY_OF_MONTH}|{_DAY_OF_MONTH}[-_.]{_DAY_OF_MONTH}[-_.]{_YEAR}"
 )
-_TIME: Final = r"[-_ T]?[0-2]\d(?:[-_.:]?[0-5]\d){1,2}(?:[-_.]\d{3,9})?Z?"
+_TIME: Final = r"[-_ T]?[0-2]\d[-_.:]?[0-5]\d(?:[-_.:]?[0-5]\d(?:\.\d{3,9})?)?Z?"
 _COPY_NUMBER: Final = re.compile(r" \(\d{1,3}\)$")
 # What a name gains when a table is exported on another day, or is downloaded a second time.
 _VERSION_MARK: Final = re.compile(rf"(?<!\d)(?:{_DAY})(?:{_TIME})?(?!\d)|{_COPY_NUMBER.pattern}")
@@ -151,7 +151,9 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
         Once the user has said that two names mean the same table, all similar names do.
         """
         is_same_name = _without_version(name) == _without_version(self.name)
-        if name != self.name and any(map(_COPY_NUMBER.search, (name, self.name))):
+        if _has_other_copy_number(name, self.name) or _has_other_copy_number(
+            container, self.container
+        ):
             # A browser also numbers unrelated downloads, such as two files called data.csv.
             is_same_name &= {*header} >= {*self.header} or {*header} <= {*self.header}
         if container and self.container:
@@ -187,6 +189,10 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
 def subject_of(name: str) -> names.Words:
     """The words of a table's name, in the singular and without numbers."""
     return names.subjects([_VERSION_MARK.sub("", name) or name])[0]
+
+
+def _has_other_copy_number(name: str, earlier_name: str) -> bool:
+    return _COPY_NUMBER.findall(name) != _COPY_NUMBER.findall(earlier_name)
 
 
 def _without_version(name: str) -> names.Words:

@@ -36,7 +36,6 @@ def pay(command: Command, amounts: list[int], flags: str = "", status: int = 0) 
         ("customers", "customers (1)"),
         ("customers", "customers-2027-01-11"),
         ("customers_20270110_0830", "customers_20270111_0915"),
-        ("customers_20270110_083000_123", "customers_20270111_083007_956"),
         ("Customers 10-01-2027", "customers 11-01-2027 (2)"),
     ],
 )
@@ -128,6 +127,25 @@ def test_a_table_within_another_file_overwrites_nothing(command: Command, mode: 
     command(f"south.json --same-as customers=customers {mode}")
     load(command, "west.json", customers((1, "Cy")), mode)
     assert command.graph.values(NAMES) == ["Customer Cy"]
+
+
+def test_a_table_within_another_download_overwrites_nothing(command: Command) -> None:
+    load(command, "data.json", json.dumps({"pets": [{"id": 1, "name": "Ada", "age": 36}]}))
+    other = json.dumps({"pets": [{"id": 1, "name": "Tea", "price": 4}]})
+    load(command, "data (1).json", other, status=1)
+    assert command.graph.values(NAMES) == ["Pet Ada"]
+
+
+def test_a_number_after_a_time_is_no_fraction_of_a_second(command: Command) -> None:
+    load(command, "orders_20270110_083000_001.csv", "id,name\n1,Ada\n")
+    load(command, "orders_20270110_083000_002.csv", "id,name\n1,Bo\n", status=1)
+    assert command.graph.values(NAMES) == ["Order Ada"]
+
+
+def test_a_time_with_a_fraction_of_a_second_makes_no_other_table(command: Command) -> None:
+    load(command, "orders_2027-01-10T08-30-00.123Z.csv", "id,name\n1,Ada\n")
+    load(command, "orders_2027-01-11T08-30-07.956Z.csv", "id,name\n1,Ava\n")
+    assert command.graph.values("MATCH (n) RETURN n.name") == ["Ava"]
 
 
 def test_a_refresh_deletes_no_rows_of_a_table_within_another_file(command: Command) -> None:
