@@ -701,7 +701,7 @@ def test_measures_of_matrices(letters, longest):
     ],
 )
 def test_a_distance_refuses_oversize_texts_before_it_reads_them(name, sizes, monkeypatch):
-    for reader in ("_units", "_pairs"):
+    for reader in ("_utf16_units", "_bigrams"):
         monkeypatch.setattr(f"rayft.graph.library.apoc.texts.{reader}", None)
     first, second = ("\U0001f333" * size for size in sizes)
     with pytest.raises(GraphError, match="too long to be compared"):

@@ -20,9 +20,9 @@ def test_a_collected_list_is_hashed_once_for_all_chunks(monkeypatch: pytest.Monk
     hashed: list[int] = []
 
     class Counted(membership_columns._ElementIndex):
-        def _enter(self, numbers: Any, *others: Any) -> bool:
+        def _index_lists(self, numbers: Any, *others: Any) -> bool:
             hashed.extend(self.table.sizes[numbers].tolist())
-            return super()._enter(numbers, *others)
+            return super()._index_lists(numbers, *others)
 
     monkeypatch.setattr(membership_columns, "_ElementIndex", Counted)
     graph = Graph("UNWIND range(1, 100) AS i CREATE (:N {x: i, y: 2 * i})", chunk_rows=10)
