@@ -181,8 +181,7 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
             break
         elif group == "bad":
             return text, {}
-    key = _cache_key(pieces, text[copied:], literals) if literals else text
-    return key, literals
+    return (_cache_key(pieces, text[copied:], literals) if literals else text), literals
 
 
 def _cache_key(pieces: list[str], rest: str, literals: dict[str, Any]) -> str:

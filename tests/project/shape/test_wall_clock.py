@@ -59,6 +59,7 @@ USES = {
         "client/bolt_connection.py",
     ],
     "a restarted gateway": ["database/gateway/gateway.py"],
+    "the reset of a password": ["launch/authentication_options.py"],
     "ids and file names": [
         "cli/recovery_command.py",
         "database/server/keeper.py",
