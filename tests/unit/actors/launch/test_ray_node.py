@@ -5,8 +5,10 @@ import subprocess
 import tempfile
 import threading
 import tomllib
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import ray
@@ -21,15 +23,80 @@ ROOT = Path(__file__).parents[4]
 GCS_SERVER = Path(ray.__file__).parent / "core" / "src" / "ray" / "gcs" / "gcs_server"
 YEAR_SECONDS = 365 * 86_400
 CHECKS_SECONDS = 3  # between two health checks, as Ray has it
+READY = "Ray runtime started."
+GIVEN_UP = "The current node timed out during startup."
 
 
 class Started(Exception):
     pass
 
 
-def test_no_host_is_given_up_after_a_long_partition(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.fixture
+def start_head(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[Any], RayNode]:
+    """Starts a head, with the given stand-in for ``subprocess.Popen``."""
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("RAY_AUTH_TOKEN", "a-token")
+    monkeypatch.setenv("RAY_AUTH_MODE", "token")
+    monkeypatch.setattr(tempfile, "mkdtemp", lambda **_: str(tmp_path))
+    monkeypatch.setattr(ray_node, "_set", lambda _: None)
+    monkeypatch.setattr(RayNode, "stop", lambda _: None)
+    head = Member(1, "10.0.0.1", 7001)
+
+    def start(popen: Any) -> RayNode:
+        monkeypatch.setattr(subprocess, "Popen", popen)
+        return RayNode.start(head, head, tmp_path / "gcs", has_bridge=True)
+
+    return start
+
+
+class SlowRay:
+    """Stands in for ``ray start`` and for the clock. Each start prints a line after some time."""
+
+    def __init__(self, starts: list[tuple[float, str]]) -> None:
+        self.starts = starts
+        self.now = 0.0
+
+    def __call__(self, command: list[str], *, stdout: Any, **_: Any) -> SlowRay:
+        seconds, self._line = self.starts.pop(0)
+        self._due = self.now + seconds
+        self._output = Path(stdout.name)
+        return self
+
+    def monotonic(self) -> float:
+        return self.now
+
+    def sleep(self, seconds: float) -> None:
+        self.now += seconds
+        if self.now >= self._due:
+            self._output.write_text(self._line)
+
+    def poll(self) -> int | None:
+        return 1 if self.now >= self._due and self._line != READY else None
+
+
+@pytest.mark.parametrize(
+    ("starts", "outcome"),
+    [
+        ([(170, READY)], Started),
+        ([(35, GIVEN_UP), (35, GIVEN_UP), (100, READY)], Started),
+        ([(35, GIVEN_UP)] * 3, RayftError),
+        ([(1, "the port is taken")], RayftError),
+        ([(YEAR_SECONDS, READY)], RayftError),
+    ],
+)
+def test_a_start_is_repeated_only_if_ray_has_given_up(
+    start_head, monkeypatch, starts, outcome
 ) -> None:
+    slow_ray = SlowRay([*starts])
+    monkeypatch.setattr(ray_node, "time", slow_ray)
+    monkeypatch.setattr(ray_node, "is_running", lambda: False)
+    monkeypatch.setattr(ray_node, "connect_ray", Mock(side_effect=Started))
+    with pytest.raises(outcome):
+        start_head(slow_ray)
+    assert not slow_ray.starts
+
+
+def test_no_host_is_given_up_after_a_long_partition(start_head) -> None:
     """Ray's own limits are a minute and some checks. All hosts then restart when it heals."""
     environment: dict[str, str] = {}
 
@@ -37,15 +104,8 @@ def test_no_host_is_given_up_after_a_long_partition(
         environment.update(env)
         raise Started
 
-    monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.setenv("RAY_AUTH_TOKEN", "a-token")
-    monkeypatch.setenv("RAY_AUTH_MODE", "token")
-    monkeypatch.setattr(tempfile, "mkdtemp", lambda **_: str(tmp_path))
-    monkeypatch.setattr(ray_node, "_set", lambda _: None)
-    monkeypatch.setattr(subprocess, "Popen", start)
-    head = Member(1, "10.0.0.1", 7001)
     with pytest.raises(Started):
-        RayNode.start(head, head, tmp_path / "gcs", has_bridge=True)
+        start_head(start)
 
     patience = {
         "gcs_rpc_server_reconnect_timeout_s": 1,
