@@ -12,9 +12,10 @@ statement of each batch, so the batch and its progress are committed together:
 Where the database refuses such records, the progress is kept in nodes (``progress_nodes.py``).
 """
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
-from typing import Any, Final, NamedTuple, Protocol
+from typing import Any, Final, Protocol
 
 from msgspec import msgpack, structs
 
@@ -29,6 +30,7 @@ from rayft.graph.library.procedures.load_procedures import (
 )
 from rayft.graph.storage.sources import NOT_UPGRADED, BatchNote, LoadRecord
 from rayft.transfer import progress_nodes
+from rayft.transfer.progress_nodes import Clauses
 
 # The errors that mean that this cluster, or this user, cannot have records: a server of 0.13.0 is a
 # member, or the user may not execute the procedures.
@@ -50,13 +52,6 @@ class Runner(Protocol):
     """Runs a statement that is safe to repeat, and returns its rows."""
 
     def run(self, text: str, parameters: dict[str, Any], /) -> Iterable[Any]: ...
-
-
-class Clauses(NamedTuple):
-    """A part of a Cypher statement, with the parameters that it uses."""
-
-    text: str
-    parameters: dict[str, Any]
 
 
 @dataclass(frozen=True)
@@ -92,7 +87,7 @@ class Progress:
         if note.refusal:
             note = structs.replace(note, refusal=_shortened(note.refusal))
         if self.is_in_nodes:
-            return Clauses(*progress_nodes.noting(self.name, note))
+            return progress_nodes.noting(self.name, note)
         return Clauses(_NOTE, {"rayft_load": self.name, "rayft_note": msgpack.encode(note)})
 
     def advancing(self, done: int, digest: str = "") -> Clauses:
@@ -102,7 +97,7 @@ class Progress:
         """
         record = structs.replace(self.record, done=done, digest=digest)
         if self.is_in_nodes:
-            return Clauses(*progress_nodes.advancing(self.name, record))
+            return progress_nodes.advancing(self.name, record)
         return Clauses(_ADVANCE, {"rayft_load": self.name, "rayft_record": msgpack.encode(record)})
 
 
@@ -112,19 +107,28 @@ def _shortened(text: str) -> str:
 
 def unfinished_loads(database: Runner, name: str | None = None) -> dict[str, Progress]:
     """Return by name all unfinished loads that the user may see, or only the one named."""
-    records: dict[str, LoadRecord] = {}
-    try:
-        for found, data in database.run(_READ, {"name": name}):
-            record = msgpack.decode(data, type=LoadRecord)
-            earlier_batches = records[found].batches if found in records else ()
-            records[found] = structs.replace(record, batches=earlier_batches + record.batches)
-    except QueryError as error:
-        if error.code not in RECORDS_UNAVAILABLE:
-            raise
+    records = _stored_records(database, name)
     in_nodes = progress_nodes.records_of(database.run(progress_nodes.READ, {"name": name}))
     return {
         **{found: Progress(found, record, is_in_nodes=True) for found, record in in_nodes.items()},
         **{found: Progress(found, record) for found, record in records.items()},
+    }
+
+
+def _stored_records(database: Runner, name: str | None) -> dict[str, LoadRecord]:
+    """Read the records of loads. The server splits one with many batches into several rows."""
+    records: dict[str, LoadRecord] = {}
+    batches: defaultdict[str, list[BatchNote]] = defaultdict(list)
+    try:
+        for found, data in database.run(_READ, {"name": name}):
+            records[found] = msgpack.decode(data, type=LoadRecord)
+            batches[found] += records[found].batches
+    except QueryError as error:
+        if error.code not in RECORDS_UNAVAILABLE:
+            raise
+    return {
+        found: structs.replace(record, batches=tuple(batches[found]))
+        for found, record in records.items()
     }
 
 

@@ -6,11 +6,9 @@ an import of rows has one more for each batch. The property ``phase`` tells them
 """
 
 from collections.abc import Iterable
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from rayft.graph.storage.sources import NODES, RELATIONSHIPS, BatchNote, LoadKind, LoadRecord
-
-Statement = tuple[str, dict[str, Any]]  # Cypher and its parameters
 
 # The phase of a load's own node. Batches have ``NODES`` or ``RELATIONSHIPS``, and 4 marks the
 # position of a subscriber (``follow/position.py``).
@@ -45,20 +43,27 @@ SET rayft.done = $rayft_done, rayft.digest = $rayft_digest
 _NOTE: Final = "CREATE (rayft:RayftImport) SET rayft = $rayft_note, rayft.first = first"
 
 
-def beginning(name: str, record: LoadRecord) -> Statement:
+class Clauses(NamedTuple):
+    """A Cypher statement or a part of one, with the parameters that it uses."""
+
+    text: str
+    parameters: dict[str, Any]
+
+
+def beginning(name: str, record: LoadRecord) -> Clauses:
     """The statement that creates a load's node unless it exists, and returns its token."""
-    return f"{_MERGE} RETURN rayft.token", _parameters(name, record)
+    return Clauses(f"{_MERGE} RETURN rayft.token", _parameters(name, record))
 
 
-def advancing(name: str, record: LoadRecord) -> Statement:
+def advancing(name: str, record: LoadRecord) -> Clauses:
     """The clauses for ``Progress.advancing``."""
-    return _ADVANCE, _parameters(name, record)
+    return Clauses(_ADVANCE, _parameters(name, record))
 
 
-def noting(name: str, note: BatchNote) -> Statement:
+def noting(name: str, note: BatchNote) -> Clauses:
     """The clauses for ``Progress.noting``."""
     properties = {key: getattr(note, field) for field, key in _NOTE_KEYS.items()}
-    return _NOTE, {"rayft_note": {"import": name, **properties}}
+    return Clauses(_NOTE, {"rayft_note": {"import": name, **properties}})
 
 
 def _parameters(name: str, record: LoadRecord) -> dict[str, Any]:
