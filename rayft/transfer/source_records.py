@@ -22,7 +22,7 @@ from rayft.graph.library.procedures.source_procedures import READ_SOURCES, REMEM
 from rayft.graph.storage.sources import TableRecord
 from rayft.transfer.constraints import key_constraint_name, read_constraints
 from rayft.transfer.mapping.mapped_table import MappedTable
-from rayft.transfer.mapping.recorded_table import Key, RecordedTable
+from rayft.transfer.mapping.recorded_table import Key, RecordedTable, location_of
 from rayft.transfer.progress import RECORDS_UNAVAILABLE
 from rayft.transfer.questions import Choice, Question
 from rayft.transfer.tables.frame_tables import FrameTable
@@ -113,6 +113,7 @@ def record_of(mapped: MappedTable, source: str) -> RecordedTable:
         source=source,
         name="" if is_frame else table.name,
         container=table.container,
+        location=location_of(table),
         labels=mapping.labels,
         type=mapping.type,
         key=mapping.key,

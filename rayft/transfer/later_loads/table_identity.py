@@ -64,7 +64,7 @@ def _same_label_question(table: Table, earlier: RecordedTable) -> Question:
     if is_in_other_file:
         text += f" of the file {earlier.container}"
     elif table.name == earlier.name:
-        text += " with mostly other columns"
+        text += " with other columns"
     text += ". Is it the same table?"
     if _has_name_of_its_own(table, earlier):
         return Question(text, (_same_table(table, earlier), _new_table(table)))

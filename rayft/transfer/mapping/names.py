@@ -75,6 +75,8 @@ _ENDS: Final = (
     ("from", "to"),
     ("start", "end"),
 )
+# As in ``dbo.customers``. The dots of a final date or time, such as 10.01.2027, end no schema.
+_SCHEMA: Final = re.compile(r"^.*\.(?![\d\W_]+Z?$)")
 _WORD: Final = re.compile(r"IDs?(?![a-z])|[A-Z]+(?![^\W\d_A-Z])|[A-Z]?[^\W\d_A-Z]+|\d+|#")
 
 
@@ -104,7 +106,7 @@ def subjects(names: Sequence[str]) -> list[Words]:
     """
     found = []
     for name in names:
-        parts = words(name.rpartition(".")[2]) or words(name) or ("row",)
+        parts = words(_SCHEMA.sub("", name)) or words(name) or ("row",)
         parts = tuple(word for word in parts if not word.isdigit()) or ("row", *parts)
         found.append(parts[1:] if parts[0] in _TABLE_PREFIXES and parts[1:] else parts)
     for place, rest in ((0, slice(1, None)), (-1, slice(-1))):

@@ -7,16 +7,23 @@ A file's name and columns relate it to a record in one of two ways:
 * The record is an *earlier version* of the file if their names differ only in a date or in a
   browser's " (1)", or if the user has said so with ``--same-as``. Then the file updates that data.
   For a sheet, or another table within a file, the same must hold for the name of that file.
+
+Unrelated files have equal names, too, such as ``data.csv`` in two folders. So a file that has
+replaced a column is the same table only if it has the recorded *location*.
 """
 
+import hashlib
+import os
 import re
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 from typing import Final, NamedTuple
 
 import msgspec
 
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.model import Reference
+from rayft.transfer.tables.table import Table
 
 Key = tuple[str, tuple[str, ...]]  # a label, and the properties that identify its nodes
 
@@ -28,9 +35,10 @@ _DAY: Final = (
     rf"{_YEAR}[-_. ]?{_MONTH}[-_. ]?{_DAY_OF_MONTH}|{_DAY_OF_MONTH}[-_.]{_DAY_OF_MONTH}[-_.]{_YEAR}"
 )
 _TIME: Final = r"[-_ T]?[0-2]\d[-_.:]?[0-5]\d(?:[-_.:]?[0-5]\d(?:\.\d{3,9})?)?Z?"
-_COPY_NUMBER: Final = re.compile(r" \(\d{1,3}\)$")
+_DATE: Final = re.compile(rf"(?<!\d)(?:{_DAY})(?:{_TIME})?(?!\d)")
 # What a name gains when a table is exported on another day, or is downloaded a second time.
-_VERSION_MARK: Final = re.compile(rf"(?<!\d)(?:{_DAY})(?:{_TIME})?(?!\d)|{_COPY_NUMBER.pattern}")
+_VERSION_MARK: Final = re.compile(rf"{_DATE.pattern}| \(\d{{1,3}}\)$")
+_LOCATION_BYTES: Final = 12
 
 
 class FileVersion(msgspec.Struct, frozen=True, array_like=True):
@@ -55,6 +63,7 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
     source: str = ""  # empty for the loads that name no source
     name: str = ""  # empty for a data frame
     container: str = ""  # as in ``Table``
+    location: str = ""  # from ``location_of``
     labels: tuple[str, ...] = ()
     type: str = ""
     key: tuple[str, ...] = ()  # columns
@@ -145,20 +154,23 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
         shared_count = len(set(header).intersection(self.header))
         return 2 * shared_count >= min(len(header), len(self.header))
 
-    def is_earlier_version_of(self, name: str, header: Sequence[str], container: str) -> bool:
+    def is_earlier_version_of(self, table: Table | RecordedTable) -> bool:
         """Whether a file's table is known to be this one.
 
         Once the user has said that two names mean the same table, all similar names do.
         """
-        is_same_name = _without_version(name) == _without_version(self.name)
-        if _has_other_copy_number(name, self.name) or _has_other_copy_number(
-            container, self.container
-        ):
-            # A browser also numbers unrelated downloads, such as two files called data.csv.
-            is_same_name &= {*header} >= {*self.header} or {*header} <= {*self.header}
-        if container and self.container:
-            is_same_name &= _without_version(container) == _without_version(self.container)
-        return bool(is_same_name or self.former_names) and self.describes(name, header)
+        if not self.describes(table.name, table.header):
+            return False
+        if self.former_names:
+            return True
+        if _without_version(table.name) != _without_version(self.name):
+            return False
+        both_in_files = bool(table.container and self.container)
+        if both_in_files and _without_version(table.container) != _without_version(self.container):
+            return False
+        keeps_columns = {*table.header} >= {*self.header} or {*table.header} <= {*self.header}
+        location = table.location if isinstance(table, RecordedTable) else location_of(table)
+        return keeps_columns or location == self.location
 
     def has_same_label_or_type(self, other: RecordedTable) -> bool:
         return (self.labels[:1], self.type) == (other.labels[:1], other.type)
@@ -181,8 +193,8 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
             return old.describes(self.name, self.header)
         return (
             old.name in self.former_names
-            or old.is_earlier_version_of(self.name, self.header, self.container)
-            or self.is_earlier_version_of(old.name, old.header, old.container)
+            or old.is_earlier_version_of(self)
+            or self.is_earlier_version_of(old)
         )
 
 
@@ -191,8 +203,17 @@ def subject_of(name: str) -> names.Words:
     return names.subjects([_VERSION_MARK.sub("", name) or name])[0]
 
 
-def _has_other_copy_number(name: str, earlier_name: str) -> bool:
-    return _COPY_NUMBER.findall(name) != _COPY_NUMBER.findall(earlier_name)
+def location_of(table: Table) -> str:
+    """A digest of the path or address of a table's first file, without the dates in it.
+
+    Other users may read a record, so it does not have the path itself. Links are not followed,
+    since ``latest.csv`` may lead to another file each day.
+    """
+    if not table.paths:
+        return ""
+    first = table.sources[0]
+    text = _DATE.sub("", os.path.abspath(first) if isinstance(first, Path) else first)
+    return hashlib.blake2b(os.fsencode(text), digest_size=_LOCATION_BYTES).hexdigest()
 
 
 def _without_version(name: str) -> names.Words:

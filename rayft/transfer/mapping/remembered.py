@@ -167,13 +167,11 @@ def reshaping_answers(tables: Sequence[Table], records: Iterable[RecordedTable])
 
 def attach_record(table: Table, records: Sequence[RecordedTable], options: MappingOptions) -> None:
     """Set ``record`` and ``is_recognized`` of a table."""
-
-    def is_earlier_version(record: RecordedTable) -> bool:
-        return record.is_earlier_version_of(table.name, table.header, table.container)
+    earlier_versions = [record for record in records if record.is_earlier_version_of(table)]
 
     def rank(record: RecordedTable) -> tuple[bool, ...]:
         return (
-            is_earlier_version(record),
+            record in earlier_versions,
             record.name == table.name,
             record.is_apart,  # so that class3 becomes a table of its own, if class2 has
             {*record.header} == {*table.header},
@@ -183,12 +181,12 @@ def attach_record(table: Table, records: Sequence[RecordedTable], options: Mappi
     earlier_name = options.earlier_name_of(table)
     named_by_user = []
     if earlier_name == NO_TABLE:
-        records = [record for record in records if record.is_apart and is_earlier_version(record)]
+        records = [record for record in earlier_versions if record.is_apart]
     else:
         named_by_user = [one for one in records if one.name.lower() == earlier_name.lower()]
     similar = [record for record in records if record.describes(table.name, table.header)]
     table.record = max(named_by_user or similar, key=rank, default=None)
-    table.is_recognized = bool(named_by_user) or any(map(is_earlier_version, similar))
+    table.is_recognized = bool(named_by_user) or any(one in earlier_versions for one in similar)
 
 
 def with_recalled_name(named: NamedTable, options: MappingOptions) -> NamedTable:

@@ -37,6 +37,8 @@ def pay(command: Command, amounts: list[int], flags: str = "", status: int = 0) 
         ("customers", "customers-2027-01-11"),
         ("customers_20270110_0830", "customers_20270111_0915"),
         ("Customers 10-01-2027", "customers 11-01-2027 (2)"),
+        ("customers_31.12.2026", "customers_01.01.2027"),
+        ("monday/customers", "tuesday/customers"),
     ],
 )
 def test_a_date_or_a_copys_number_makes_no_other_table(
@@ -61,11 +63,38 @@ def test_a_similar_name_overwrites_nothing(
 
 
 @pytest.mark.parametrize("mode", ["", "--refresh"])
-def test_another_download_of_the_same_name_overwrites_nothing(command: Command, mode: str) -> None:
-    load(command, "data.csv", "id,name,age\n1,Ada,36\n")
-    load(command, "data (1).csv", "id,name,price\n1,Tea,4\n", mode, status=1)
+@pytest.mark.parametrize("second", ["a/data (1).csv", "b/data.csv", "b/data-2027-01-11.csv"])
+def test_another_file_of_the_same_name_overwrites_nothing(
+    command: Command, second: str, mode: str
+) -> None:
+    load(command, "a/data.csv", "id,name,age\n1,Ada,36\n")
+    load(command, second, "id,name,price\n1,Tea,4\n", mode, status=1)
     assert "Is it the same table?" in command.said
     assert command.graph.values("MATCH (n) RETURN n.name") == ["Ada"]
+
+
+@pytest.mark.parametrize("mode", ["", "--refresh"])
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ("a/people.csv", "a/../a/people.csv"),
+        ("people-2027-01-10.csv", "people-2027-01-11.csv"),
+        ("2027-01-10/people.csv", "2027-01-11/people.csv"),
+    ],
+)
+def test_a_renamed_column_in_the_same_location_needs_no_question(
+    command: Command, first: str, second: str, mode: str
+) -> None:
+    load(command, first, "id,name,age\n1,Ada,36\n")
+    load(command, second, "id,name,years\n1,Ava,37\n", mode)
+    assert command.graph.values(NAMES) == ["Person Ava"]
+
+
+def test_a_file_from_another_folder_is_asked_about_once(command: Command) -> None:
+    load(command, "a/people.csv", "id,name,age\n1,Ada,36\n")
+    load(command, "b/people.csv", "id,name,years\n1,Ava,37\n", "--same-as people=people")
+    load(command, "c/people.csv", "id,name,born\n1,Eve,1990\n")
+    assert command.graph.values(NAMES) == ["Person Eve"]
 
 
 @pytest.mark.parametrize(

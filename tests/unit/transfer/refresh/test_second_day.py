@@ -265,7 +265,7 @@ def test_a_new_column_doubles_no_rows_without_a_key(db: rayft.Database) -> None:
 def test_another_table_with_the_same_name_is_not_merged_unasked(db: rayft.Database) -> None:
     db.import_files(file("data.csv", "id,name,age\n1,Ada,36\n"))
     file("data.csv", "id,product,price\n1,tea,3\n")
-    with pytest.raises(rayft.FrameError, match=r"(?s)mostly other columns.*same_as='data=data'"):
+    with pytest.raises(rayft.FrameError, match=r"(?s)with other columns.*same_as='data=data'"):
         db.import_files("data.csv")
     assert values(db, "MATCH (n) RETURN n.product") == [None]
     db.import_files("data.csv", same_as="data=data")
