@@ -192,7 +192,10 @@ class FileImport(ExitStack):
         ignored = earlier.ignores if earlier else None
 
         def open_files(tables: MappingOptions, records: Sequence[RecordedTable] = ()) -> Files:
-            return find_files(locations, *named, tables, nested, external, ignored, records)
+            files = find_files(locations, *named, tables, nested, external, ignored, records)
+            for one in files.tables if self._is_upload else ():
+                one.table.location = ""  # a browser does not say where a file is from
+            return files
 
         if self._target is None:
             files = open_files(options.tables)

@@ -25,7 +25,8 @@ from rayft.transfer.existing import has_first_nodes
 from rayft.transfer.files import Files, name_of
 from rayft.transfer.importer import Importer, ImportReport, TooManyBadRows, check
 from rayft.transfer.keyed_rows import KeyedRows
-from rayft.transfer.later_loads.table_identity import longer_name_questions, same_label_questions
+from rayft.transfer.later_loads.replaced_columns import replaced_column_questions
+from rayft.transfer.later_loads.table_identity import other_name_questions, same_label_questions
 from rayft.transfer.loads import ImportStopped, begin_load, import_with, name_source
 from rayft.transfer.mapping.mapped_table import MappedTable, has_null_ends
 from rayft.transfer.mapping.mapping_file import (
@@ -47,7 +48,7 @@ from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.renamed_columns import refuse_renamed
 from rayft.transfer.script_runner import ScriptRunner, check_script
 from rayft.transfer.server_zones import ServerZones
-from rayft.transfer.source_records import forgotten_source_questions, remember
+from rayft.transfer.source_records import forget_emptied, forgotten_source_questions, remember
 from rayft.transfer.table_import import check_kept_keys, constrain_keys, sources_of
 from rayft.transfer.tables.arrow_tables import ParquetTable
 from rayft.transfer.tables.csv_tables import CsvTable
@@ -76,7 +77,10 @@ def propose_for(
             files.tables, options, database, has_graph_files=bool(files.graphs), refreshes=refreshes
         )
         proposal.questions += _about(omissions_of(files, proposal, options), files)
-        proposal.questions[:0] = longer_name_questions(files.tables, files.records, options)
+        proposal.questions[:0] = [
+            *other_name_questions(files.tables, files.records, options),
+            *replaced_column_questions(files.tables, options),
+        ]
     except FileProblem:
         if not files.questions:
             raise
@@ -371,6 +375,7 @@ def carried_out(
     description = identity.files or plan.files.shown(", ".join(map(str, plan.files.scripts)))
     mappings = [table.mapping for table in plan.tables]
     begin_load(cluster, description, mappings, identity.name if is_resumed else "")
+    forget_emptied(cluster, plan.tables)
     constrain_keys(cluster, plan.tables)
     report = ImportReport()
     runs: list[Importer | ScriptRunner] = [*scripts]

@@ -22,7 +22,7 @@ from rayft.graph.library.procedures.source_procedures import READ_SOURCES, REMEM
 from rayft.graph.storage.sources import TableRecord
 from rayft.transfer.constraints import key_constraint_name, read_constraints
 from rayft.transfer.mapping.mapped_table import MappedTable
-from rayft.transfer.mapping.recorded_table import Key, RecordedTable, location_of
+from rayft.transfer.mapping.recorded_table import Key, RecordedTable, location_of, new_identity
 from rayft.transfer.progress import RECORDS_UNAVAILABLE
 from rayft.transfer.questions import Choice, Question
 from rayft.transfer.tables.frame_tables import FrameTable
@@ -33,6 +33,7 @@ _OWN_ONLY: Final = f"CALL {READ_SOURCES}() YIELD seesShared WHERE NOT seesShared
 _WRITE: Final = f"CALL {REMEMBER}($changes)"
 FILE_TABLE: Final = "rows by "  # how 0.13.0 began the name of any table but a SQL server's
 _OFFERED_SOURCES_MAX: Final = 5
+_LOCATIONS_MAX: Final = 20  # of one table; a job may read it from a new temporary folder each day
 
 # The source and the name of a table, with its new record, or with None to drop the record.
 _Change = tuple[str, str, TableRecord | None]
@@ -109,11 +110,11 @@ def record_of(mapped: MappedTable, source: str) -> RecordedTable:
     table = mapped.table
     mapping = mapped.mapping
     is_frame = isinstance(table, FrameTable)
-    return RecordedTable(
+    record = RecordedTable(
         source=source,
         name="" if is_frame else table.name,
         container=table.container,
-        location=location_of(table),
+        part=table.part,
         labels=mapping.labels,
         type=mapping.type,
         key=mapping.key,
@@ -129,6 +130,15 @@ def record_of(mapped: MappedTable, source: str) -> RecordedTable:
         sql_table=table.source_table,
         versions=table.versions,
     )
+    if not record.is_of_file:
+        return record
+    earlier = table.record
+    if not (earlier and table.is_recognized and earlier.has_same_label_or_type(record)):
+        earlier = RecordedTable(identity=new_identity(table))
+    locations = earlier.locations
+    if table.location and not earlier.has_location_of(table):
+        locations = (*locations, location_of(table))[-_LOCATIONS_MAX:]
+    return structs.replace(record, identity=earlier.identity, locations=locations)
 
 
 def remember(database: JobHandle, tables: Sequence[MappedTable], *, takes: bool = False) -> None:
@@ -150,6 +160,23 @@ def remember(database: JobHandle, tables: Sequence[MappedTable], *, takes: bool 
             )
             mapping = msgspec.json.encode(table).decode()
             changes.append((*name, TableRecord(table.patterns, answers, mapping)))
+    if changes:
+        _write(database, changes)
+
+
+def forget_emptied(database: JobHandle, tables: Sequence[MappedTable]) -> None:
+    """Before a load fills an empty label or type, drop the records of its former tables.
+
+    Otherwise those would seem to have given the new entities.
+    """
+    loaded = [record_of(mapped, database.source) for mapped in tables]
+    changes: list[_Change] = [
+        (*name, None)
+        for name, old in (_stored_tables(database) if loaded else {}).items()
+        if old.is_of_file and old.source == database.source
+        if any(map(old.has_same_label_or_type, loaded))
+        if not (any(new.replaces(old) for new in loaded) or is_in_graph(database, old))
+    ]
     if changes:
         _write(database, changes)
 
@@ -202,6 +229,17 @@ def _listed(tables: Sequence[RecordedTable]) -> dict[tuple[str, str], RecordedTa
     return found
 
 
+def named_sources_of(database: JobHandle, tables: Sequence[MappedTable]) -> list[str]:
+    """The sources that have loaded those of some tables that were never loaded without a name."""
+    records = [*_stored_tables(database).values()]
+    sources: set[str] = set()
+    for table in (record_of(mapped, "") for mapped in tables if records):
+        owners = {record.source for record in records if table.resembles(record)}
+        if "" not in owners:
+            sources |= owners
+    return sorted(sources)
+
+
 def forgotten_source_questions(
     database: JobHandle, tables: Sequence[MappedTable]
 ) -> list[Question]:
@@ -209,18 +247,13 @@ def forgotten_source_questions(
 
     The caller asks it only if rows of the load find entities of the graph.
     """
-    records = [] if database.source else [*_stored_tables(database).values()]
-    sources: set[str] = set()
-    for table in (record_of(mapped, "") for mapped in tables if records):
-        owners = {record.source for record in records if table.resembles(record)}
-        if "" not in owners:
-            sources |= owners
+    sources = [] if database.source else named_sources_of(database, tables)
     if not sources:
         return []
     text = (
         "This import names no source, but its rows find what a named source has loaded from the "
         "same table. Which source are they from? If it is a new one, give it a name of its own."
     )
-    offered = sorted(sources)[-_OFFERED_SOURCES_MAX:]
+    offered = sources[-_OFFERED_SOURCES_MAX:]
     choices = tuple(Choice(f"from {source}", (("part", source),)) for source in offered)
     return [Question(text, choices)]

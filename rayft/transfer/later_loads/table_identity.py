@@ -3,9 +3,10 @@
 A label is guessed from a file's name, so a name can mislead in two ways:
 
 * ``class2.csv`` gets the label of ``class1.csv``, but its id 1 may be another pupil. That is asked
-  before the load changes or deletes anything of the earlier table (``same_label_questions``).
-* ``customers_final.csv`` gets another label than ``customers.csv``, and may duplicate all its rows
-  (``longer_name_questions``).
+  before the load changes or deletes anything of the earlier table. If the columns differ, it is
+  asked before the two share the label at all (``same_label_questions``).
+* ``customers_final.csv`` gets another label than ``customers.csv``, and may duplicate all its rows.
+  So may a sheet that was renamed (``other_name_questions``).
 
 ``--same-as`` answers both, and is remembered. ``recorded_table.py`` says which names need no
 question.
@@ -15,7 +16,6 @@ from collections.abc import Callable, Sequence
 
 from rayft.client.job_handle import JobHandle
 from rayft.transfer.later_loads.recalling import records_of_files
-from rayft.transfer.mapping import names
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.options import MappingOptions, NamedTable
 from rayft.transfer.mapping.recorded_table import NO_TABLE, RecordedTable, subject_of
@@ -27,18 +27,18 @@ from rayft.transfer.tables.table import Table
 def same_label_questions(
     database: JobHandle, tables: Sequence[MappedTable], changes_graph: Callable[[MappedTable], bool]
 ) -> list[Question]:
-    """Ask about each unrecognized table that would change the entities of a recorded one.
+    """Ask about each unrecognized table that has the label or type of a recorded one.
 
     ``changes_graph`` says whether a table would update or delete any entity.
     """
-    unrecognized = [one for one in tables if _is_unrecognized(one.table) and changes_graph(one)]
+    unrecognized = [one for one in tables if _is_unrecognized(one.table)]
     if not unrecognized:
         return []
-    loaded = [record_of(mapped, database.source) for mapped in tables]
+    recognized = [record_of(one, database.source) for one in tables if one not in unrecognized]
     others = [
         record
         for record in records_of_files(database, database.source)
-        if not any(table.replaces(record) for table in loaded)
+        if not any(table.replaces(record) for table in recognized)
     ]
     questions = []
     for mapped in unrecognized:
@@ -46,10 +46,21 @@ def same_label_questions(
         namesakes = [old for old in others if old.has_same_label_or_type(new)]
         if new.ends:
             namesakes = [old for old in namesakes if old.has_same_entities(new)]
+        if namesakes and not changes_graph(mapped):
+            namesakes = [old for old in namesakes if not _may_share_label(mapped, old)]
         if namesakes:
             best = mapped.table.record if mapped.table.record in namesakes else None
             questions.append(_same_label_question(mapped.table, best or namesakes[0]))
     return questions
+
+
+def _may_share_label(mapped: MappedTable, earlier: RecordedTable) -> bool:
+    """Whether a table may add its rows to an earlier one's without a question."""
+    table = mapped.table
+    if earlier.has_columns_of(table) and not earlier.has_name_of(table):
+        return True  # as with the orders of two years
+    # Without a key it can never overwrite the earlier rows, and with other columns not repeat them.
+    return not (table.record or (mapped.mapping.key and table.is_matched_by_key))
 
 
 def _is_unrecognized(table: Table) -> bool:
@@ -63,54 +74,37 @@ def _same_label_question(table: Table, earlier: RecordedTable) -> Question:
     is_in_other_file = earlier.container not in ("", table.container) and bool(table.container)
     if is_in_other_file:
         text += f" of the file {earlier.container}"
-    elif table.name == earlier.name:
+    if not earlier.has_columns_of(table):
         text += " with other columns"
-    text += ". Is it the same table?"
-    if _has_name_of_its_own(table, earlier):
-        return Question(text, (_same_table(table, earlier), _new_table(table)))
-    remedy = f"If not, give the {'table' if table.container else 'file'} another name."
-    return Question(f"{text} {remedy}", (_same_table(table, earlier),))
+    return _question(f"{text}. Is it the same table?", table, earlier)
 
 
-def _has_name_of_its_own(table: Table, earlier: RecordedTable) -> bool:
-    """Whether a table's whole name gives another label or type than the earlier table has."""
-    words = names.words(table.name)
-    if earlier.type:
-        return names.type_of_table(table.name, words) != earlier.type
-    return earlier.labels[0] not in names.labels_for(table.name, words)
-
-
-def longer_name_questions(
+def other_name_questions(
     tables: Sequence[NamedTable], records: Sequence[RecordedTable], options: MappingOptions
 ) -> list[Question]:
-    """Ask about each new table that has the columns of a recorded one, and that name with more."""
+    """Ask about each new table that has the columns of a recorded one, and may be that renamed."""
     in_this_load = [named.table.record for named in tables]
-    absent = [record for record in records if record not in in_this_load]
+    absent = [one for one in records if one not in in_this_load and one.has_guessed_name]
     questions = []
     for named in tables:
         table = named.table
         is_stated = named.kind or options.kind_of(table) or table.source_table
         if table.record or is_stated or options.earlier_name_of(table) == NO_TABLE:
             continue
-        for earlier in absent:
+        for earlier in (one for one in absent if {*one.header} == {*table.header}):
             has_longer_name = {*subject_of(earlier.name)} < {*subject_of(table.name)}
-            if (
-                has_longer_name
-                and earlier.has_guessed_name
-                and {*earlier.header} == {*table.header}
-            ):
+            has_taken_its_place = earlier.has_container_of(table) and not options.table
+            if has_longer_name or has_taken_its_place:
                 text = (
                     f"{table.origin} has the columns of the table {earlier.name}, which was loaded "
                     "before. Is it the same table?"
                 )
-                questions.append(Question(text, (_same_table(table, earlier), _new_table(table))))
+                questions.append(_question(text, table, earlier))
                 break
     return questions
 
 
-def _same_table(table: Table, earlier: RecordedTable) -> Choice:
-    return Choice("yes, update its data", (("same-as", f"{table.name}={earlier.name}"),))
-
-
-def _new_table(table: Table) -> Choice:
-    return Choice("no, keep the two apart", (("same-as", f"{table.name}={NO_TABLE}"),))
+def _question(text: str, table: Table, earlier: RecordedTable) -> Question:
+    same = Choice("yes, update its data", (("same-as", f"{table.name}={earlier.name}"),))
+    apart = Choice("no, keep the two apart", (("same-as", f"{table.name}={NO_TABLE}"),))
+    return Question(text, (same, apart))

@@ -3,6 +3,7 @@
 from collections.abc import Container, Iterable
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
+from itertools import count
 from typing import Final
 
 import numpy as np
@@ -59,13 +60,22 @@ class MappingDraft:
     type: str = ""
     kept: set[str] = field(default_factory=set)  # the foreign key columns that are also stored
     precedent: Precedent | None = None
-    # Whether the label or type has all words of the table's name, as ``:Class2`` does.
-    uses_whole_name: bool = False
+    # The words that keep its label or type apart from an earlier table's, as in ``:Class2``.
+    words_apart: names.Words = ()
 
     @property
     def _naming_words(self) -> names.Words:
         """The words from which the table's label or type is made."""
-        return names.words(self.profile.table.name) if self.uses_whole_name else self.subject
+        return self.words_apart or self.subject
+
+    def keep_apart(self, taken: Container[str]) -> None:
+        """Make the label or type of the table's whole name, with a number if that is taken."""
+        name = self.profile.table.name
+        for number in count(1):
+            words = names.words(name) + ((str(number),) if number > 1 else ())
+            if self.label_for(words) not in taken and names.type_of_table(name, words) not in taken:
+                self.words_apart = words
+                return
 
     @property
     def was_relationships(self) -> bool:

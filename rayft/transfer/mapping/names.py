@@ -75,8 +75,8 @@ _ENDS: Final = (
     ("from", "to"),
     ("start", "end"),
 )
-# As in ``dbo.customers``. The dots of a final date or time, such as 10.01.2027, end no schema.
-_SCHEMA: Final = re.compile(r"^.*\.(?![\d\W_]+Z?$)")
+# As in ``dbo.customers``. A dot between digits, or before a final date, does not end a schema.
+_SCHEMA: Final = re.compile(r"^.*\.(?!(?<=\d\.)\d|[\d\W_]+$)")
 _WORD: Final = re.compile(r"IDs?(?![a-z])|[A-Z]+(?![^\W\d_A-Z])|[A-Z]?[^\W\d_A-Z]+|\d+|#")
 
 
@@ -334,7 +334,9 @@ def respelled_type(kind: str, name: str, subject: Words) -> str:
 def type_of_table(name: str, subject: Words) -> str:
     """The relationship type for a table: the words of ``subject``, spelled as in ``name``."""
     pairs = zip(spelled(name), words(name), strict=True)
-    return "_".join([own for own, word in pairs if {own, word} & {*subject}] or subject).upper()
+    spelled_words = [own for own, word in pairs if {own, word} & {*subject}]
+    numbers = [word for word in subject if word.isdigit() and word not in spelled_words]
+    return "_".join([*spelled_words, *numbers] if spelled_words else subject).upper()
 
 
 def member_name(column: str) -> str:

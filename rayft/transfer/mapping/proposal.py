@@ -208,7 +208,8 @@ class _Proposer:
                 self._header_questions += error.questions
             else:
                 draft = MappingDraft(named, profile, subject, labels)
-                draft.uses_whole_name = options.earlier_name_of(named.table) == NO_TABLE
+                if options.earlier_name_of(named.table) == NO_TABLE:
+                    draft.keep_apart({one.type or "".join(one.labels[:1]) for one in self._records})
                 self._drafts.append(draft)
         for draft, name in [*padded_numbers(self._drafts, self._graph, self._types)]:
             self._read_as_numbers(draft, name)
@@ -508,10 +509,13 @@ class _Proposer:
         table.is_matched_by_key = is_certain or is_needed or len(draft.key) > 1
 
     @cached_property
+    def _records(self) -> list[RecordedTable]:
+        return recorded_tables(self._database) if self._database else []
+
+    @cached_property
     def _keys_guessed_by_old_loads(self) -> set[Key | None]:
         """The keys whose constraints are not the user's, since 0.13.0 constrained guesses, too."""
-        records = recorded_tables(self._database) if self._database else []
-        return {one.node_key for one in records if one.is_adopted and one.has_guessed_key}
+        return {one.node_key for one in self._records if one.is_adopted and one.has_guessed_key}
 
     def _constrained_key(self, draft: MappingDraft) -> tuple[str, ...]:
         """For a table that the graph has, the columns with a uniqueness constraint on its label."""

@@ -9,14 +9,13 @@ A file's name and columns relate it to a record in one of two ways:
   For a sheet, or another table within a file, the same must hold for the name of that file.
 
 Unrelated files have equal names, too, such as ``data.csv`` in two folders. So a file that has
-replaced a column is the same table only if it has the recorded *location*.
+replaced a column is the same table only if it was loaded from the same *location* before.
 """
 
 import hashlib
 import os
 import re
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 from typing import Final, NamedTuple
 
 import msgspec
@@ -32,13 +31,14 @@ _YEAR: Final = r"(?:19|20)\d\d"
 _MONTH: Final = r"(?:0[1-9]|1[0-2])"
 _DAY_OF_MONTH: Final = r"(?:0[1-9]|[12]\d|3[01])"
 _DAY: Final = (
-    rf"{_YEAR}[-_. ]?{_MONTH}[-_. ]?{_DAY_OF_MONTH}|{_DAY_OF_MONTH}[-_.]{_DAY_OF_MONTH}[-_.]{_YEAR}"
+    rf"{_YEAR}[-_./ ]?{_MONTH}[-_./ ]?{_DAY_OF_MONTH}"
+    rf"|{_DAY_OF_MONTH}[-_.]{_DAY_OF_MONTH}[-_.]{_YEAR}"
 )
 _TIME: Final = r"[-_ T]?[0-2]\d[-_.:]?[0-5]\d(?:[-_.:]?[0-5]\d(?:\.\d{3,9})?)?Z?"
 _DATE: Final = re.compile(rf"(?<!\d)(?:{_DAY})(?:{_TIME})?(?!\d)")
 # What a name gains when a table is exported on another day, or is downloaded a second time.
 _VERSION_MARK: Final = re.compile(rf"{_DATE.pattern}| \(\d{{1,3}}\)$")
-_LOCATION_BYTES: Final = 12
+_DIGEST_BYTES: Final = 12
 
 
 class FileVersion(msgspec.Struct, frozen=True, array_like=True):
@@ -63,7 +63,9 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
     source: str = ""  # empty for the loads that name no source
     name: str = ""  # empty for a data frame
     container: str = ""  # as in ``Table``
-    location: str = ""  # from ``location_of``
+    part: str = ""  # as in ``Table``
+    identity: str = ""  # from ``new_identity``; it stays through all changes of name and columns
+    locations: tuple[str, ...] = ()  # from ``location_of``, for the latest loads; the newest last
     labels: tuple[str, ...] = ()
     type: str = ""
     key: tuple[str, ...] = ()  # columns
@@ -149,28 +151,46 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
     def describes(self, name: str, header: Sequence[str]) -> bool:
         """Whether a file's table has a similar name, and at least half of the same columns."""
         own_subjects = map(subject_of, (self.name, *self.former_names))
-        if not self.name or subject_of(name) not in own_subjects:
-            return False
+        return bool(self.name) and subject_of(name) in own_subjects and self._shares_half(header)
+
+    def _shares_half(self, header: Sequence[str]) -> bool:
         shared_count = len(set(header).intersection(self.header))
         return 2 * shared_count >= min(len(header), len(self.header))
 
-    def is_earlier_version_of(self, table: Table | RecordedTable) -> bool:
+    def is_earlier_version_of(self, table: Table) -> bool:
         """Whether a file's table is known to be this one.
 
         Once the user has said that two names mean the same table, all similar names do.
         """
-        if not self.describes(table.name, table.header):
+        has_similar_name = bool(self.former_names) and self.describes(table.name, table.header)
+        if not (has_similar_name or (self.has_name_of(table) and self._shares_half(table.header))):
             return False
-        if self.former_names:
-            return True
-        if _without_version(table.name) != _without_version(self.name):
-            return False
-        both_in_files = bool(table.container and self.container)
-        if both_in_files and _without_version(table.container) != _without_version(self.container):
-            return False
-        keeps_columns = {*table.header} >= {*self.header} or {*table.header} <= {*self.header}
-        location = table.location if isinstance(table, RecordedTable) else location_of(table)
-        return keeps_columns or location == self.location
+        return self.has_location_of(table) or self.has_columns_of(table)
+
+    def has_name_of(self, table: Table) -> bool:
+        """Whether a table has this name apart from its version, and so has its containing file."""
+        is_same_name = _without_version(table.name) == _without_version(self.name)
+        if not (table.container and self.container):
+            return is_same_name
+        # The only list of a JSON document is named after the file, and one of several is not.
+        return self.has_container_of(table) and (is_same_name or table.part == self.part)
+
+    def has_container_of(self, table: Table) -> bool:
+        """Whether a table is within a file of the same name, apart from its version."""
+        is_same_name = _without_version(table.container) == _without_version(self.container)
+        return is_same_name and bool(self.container)
+
+    def has_location_of(self, table: Table) -> bool:
+        return location_of(table) in self.locations
+
+    def has_columns_of(self, table: Table) -> bool:
+        """Whether a table has at most gained columns, or at most lost some."""
+        return {*self.header} <= {*table.header} or not self.gained_columns(table)
+
+    def gained_columns(self, table: Table) -> list[str]:
+        """A table's columns that this record lacks, except fields that only some rows have."""
+        gained = (name for name in table.header if name not in self.header)
+        return [name for name in gained if name not in table.optional_fields]
 
     def has_same_label_or_type(self, other: RecordedTable) -> bool:
         return (self.labels[:1], self.type) == (other.labels[:1], other.type)
@@ -191,11 +211,7 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
             return False
         if not self.has_guessed_name:  # the user has said which entities both tables give
             return old.describes(self.name, self.header)
-        return (
-            old.name in self.former_names
-            or old.is_earlier_version_of(self)
-            or self.is_earlier_version_of(old)
-        )
+        return old.identity == self.identity
 
 
 def subject_of(name: str) -> names.Words:
@@ -204,16 +220,18 @@ def subject_of(name: str) -> names.Words:
 
 
 def location_of(table: Table) -> str:
-    """A digest of the path or address of a table's first file, without the dates in it.
+    """A digest of a table's location without its dates. Other users may read a record."""
+    return _digest(_DATE.sub("", table.location))
 
-    Other users may read a record, so it does not have the path itself. Links are not followed,
-    since ``latest.csv`` may lead to another file each day.
-    """
-    if not table.paths:
-        return ""
-    first = table.sources[0]
-    text = _DATE.sub("", os.path.abspath(first) if isinstance(first, Path) else first)
-    return hashlib.blake2b(os.fsencode(text), digest_size=_LOCATION_BYTES).hexdigest()
+
+def new_identity(table: Table) -> str:
+    """The identity that a table gets at its first load."""
+    name_parts = _without_version(table.container), _without_version(table.name)
+    return _digest(repr((name_parts, sorted(table.header))))
+
+
+def _digest(text: str) -> str:
+    return hashlib.blake2b(os.fsencode(text), digest_size=_DIGEST_BYTES).hexdigest()
 
 
 def _without_version(name: str) -> names.Words:

@@ -10,6 +10,7 @@ For example, ``--reference orders.buyer=Person`` is recorded for the table ``ord
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from itertools import combinations
 from typing import Final
 
 from rayft.option_spelling import Option, keyword_of
@@ -87,7 +88,9 @@ def _former_names(table: Table, options: MappingOptions) -> list[str]:
     if not (table.record and table.is_recognized):
         return []
     former = [*table.record.former_names]
-    if earlier_name or subject_of(table.record.name) != subject_of(table.name):
+    # An answer about a file with the same name has only concerned its columns.
+    is_renamed = earlier_name or subject_of(table.record.name) != subject_of(table.name)
+    if is_renamed and not table.record.has_name_of(table):
         former.append(table.record.name)
     return [*{subject_of(name): name for name in former}.values()]
 
@@ -167,26 +170,42 @@ def reshaping_answers(tables: Sequence[Table], records: Iterable[RecordedTable])
 
 def attach_record(table: Table, records: Sequence[RecordedTable], options: MappingOptions) -> None:
     """Set ``record`` and ``is_recognized`` of a table."""
-    earlier_versions = [record for record in records if record.is_earlier_version_of(table)]
+    earlier_versions = _earlier_versions(table, records)
 
-    def rank(record: RecordedTable) -> tuple[bool, ...]:
+    def rank(record: RecordedTable) -> tuple[int, ...]:
         return (
             record in earlier_versions,
             record.name == table.name,
+            -len({*record.header} ^ {*table.header}),
             record.is_apart,  # so that class3 becomes a table of its own, if class2 has
-            {*record.header} == {*table.header},
             record.has_guessed_name,
         )
 
     earlier_name = options.earlier_name_of(table)
-    named_by_user = []
     if earlier_name == NO_TABLE:
-        records = [record for record in earlier_versions if record.is_apart]
+        own = [record for record in earlier_versions if record.is_apart]
+        similar = []
     else:
         named_by_user = [one for one in records if one.name.lower() == earlier_name.lower()]
-    similar = [record for record in records if record.describes(table.name, table.header)]
-    table.record = max(named_by_user or similar, key=rank, default=None)
-    table.is_recognized = bool(named_by_user) or any(one in earlier_versions for one in similar)
+        own = named_by_user or earlier_versions
+        similar = [record for record in records if record.describes(table.name, table.header)]
+    table.record = max(own or similar, key=rank, default=None)
+    table.is_recognized = bool(own)
+
+
+def _earlier_versions(table: Table, records: Sequence[RecordedTable]) -> list[RecordedTable]:
+    """The records that are known to be a table's own.
+
+    If files of its name have filled several labels, only its location can say which file it is.
+    """
+    versions = [record for record in records if record.is_earlier_version_of(table)]
+    if at_location := [record for record in versions if record.has_location_of(table)]:
+        return at_location
+    are_of_other_files = any(
+        not one.has_same_label_or_type(other) and {*one.locations}.isdisjoint(other.locations)
+        for one, other in combinations(versions, 2)
+    )
+    return [] if are_of_other_files else versions
 
 
 def with_recalled_name(named: NamedTable, options: MappingOptions) -> NamedTable:
@@ -232,7 +251,9 @@ def recalled_answers(
             if any(not options.kind_of(one) for one in skipped):
                 yield flag, value
         elif flag == "same-as":
-            if value == NO_TABLE and not options.earlier_name_of(table):
+            # An unrecognized file of the same name may also be a version of another table.
+            applies = table.is_recognized or not record.has_name_of(table)
+            if value == NO_TABLE and applies and not options.earlier_name_of(table):
                 yield flag, f"{table.name}={NO_TABLE}"
         elif _subject_of((flag, value)) in given:
             continue

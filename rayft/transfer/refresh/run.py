@@ -39,7 +39,7 @@ from rayft.transfer.refresh.removed_samples import add_removed_samples
 from rayft.transfer.refresh.stored import ids_where
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.refresh.writer import DifferenceWriter
-from rayft.transfer.source_records import remember
+from rayft.transfer.source_records import forget_emptied, remember
 from rayft.transfer.table_import import constrain_keys, repeated_keys
 
 # The codes of errors by which the database has rejected a write, so that its outcome is known.
@@ -128,6 +128,7 @@ def _record_and_constrain(
     """Name the load for the graph's past, record its tables, and make their keys unique."""
     files = ", ".join(dict.fromkeys(mapped.table.origin for mapped in tables))
     begin_load(database, files, [mapped.mapping for mapped in tables])
+    forget_emptied(database, tables)
     remember(database, tables, takes=options.unclaimed == "take")
     constrain_keys(database, tables)
 

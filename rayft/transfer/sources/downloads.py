@@ -24,6 +24,7 @@ from rayft.transfer.sources.address import SourceAddress, library, reading
 from rayft.transfer.sources.spool_directory import spool_directory
 from rayft.transfer.tables.lake_folders import METADATA_FOLDERS
 from rayft.transfer.tables.part_names import is_nameless, table_name
+from rayft.transfer.tables.table import Table
 
 _WEB_RULES: Final = DownloadRules(silence_seconds_max=60, redirects_max=10, uses_proxy=True)
 # The most S3 objects under one address. Each becomes a local file.
@@ -36,6 +37,7 @@ class Downloads:
     def __init__(self) -> None:
         self.close: Callable[[], object] = lambda: None
         self._addresses: dict[str, str] = {}  # maps local paths to their URLs
+        self._queries: dict[Path, str] = {}  # of the URLs of downloaded files; they may be secret
         self._listed: set[Path] = set()  # all placeholders that were created
         self._pending: set[Path] = set()  # those of them that are not downloaded yet
 
@@ -51,6 +53,12 @@ class Downloads:
         for path, address in self._addresses.items():
             text = text.replace(path, address)
         return text
+
+    def location_of(self, table: Table) -> str:
+        """The location of a table, with the URL in place of a downloaded copy. Never show it."""
+        if table.paths and (path := table.paths[0]) in self._queries:
+            return f"{self.shown(str(path))} {self._queries[path]}"
+        return self.shown(table.location)
 
     def local_path(self, address: SourceAddress) -> Path:
         """Return the local path for a remote file or folder. Raises ``FileProblem``.
@@ -128,6 +136,7 @@ class Downloads:
         path = self._folder / str(len(self._addresses)) / _file_name(address, headers)
         path.parent.mkdir()
         self._addresses[str(path)] = str(address)
+        self._queries[path] = address.query
         return part.rename(path)
 
 

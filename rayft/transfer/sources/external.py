@@ -77,6 +77,7 @@ class ExternalSources:
     def show_addresses(self, table: Table) -> None:
         """Let messages and mappings name a downloaded table by its address."""
         shown = self.downloads.shown
+        table.location = self.downloads.location_of(table)
         table.origin = shown(table.origin)
         table.ends = tuple(replace(end, table=shown(end.table)) for end in table.ends)
         table.addresses = {str(path): shown(str(path)) for path in table.paths}

@@ -12,17 +12,18 @@ keeps the parsed rows for later passes.
 """
 
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
-from functools import partial
+from functools import cached_property, partial
 from itertools import batched, chain, repeat
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 import numpy as np
 
+from rayft.frames.text_cells import null_mask
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import id_text
 from rayft.transfer.sources.spool_file import SpoolFile
@@ -105,6 +106,7 @@ class JsonTable(Table):
         table = JsonTable(name, origin, self.paths[0], rows, self.allows_nested, self._spool)
         table.sources = self.sources
         table.addresses = self.addresses
+        table.location = self.location
         table.omissions = {**self.omissions}
         if shown := self.addresses.get(str(self.paths[0])) if path else "":
             table.origin = f"{shown}[{path}]"
@@ -118,6 +120,15 @@ class JsonTable(Table):
             table.ends = self.ends
             table.nesting = self.nesting
         return table
+
+    @cached_property
+    def optional_fields(self) -> Collection[str]:
+        return {
+            name
+            for block in self.blocks()
+            for name, cells in zip(self.header, block.columns, strict=True)
+            if null_mask(cells).any()
+        }
 
     def blocks(self) -> Iterator[TableBlock]:
         for block, columns_by_name in self._spooled_parts():

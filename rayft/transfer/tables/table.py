@@ -9,6 +9,7 @@ Their defaults fit a plain table. A *mapping* says how tables become nodes and r
 *proposal* is the mapping that the import has guessed. A *flag* is an option of the command.
 """
 
+import os
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -21,7 +22,7 @@ import numpy as np
 
 from rayft.frames.text_cells import null_mask
 from rayft.transfer.tables.csv_blocks import TableBlock
-from rayft.transfer.tables.part_names import partition_of, plain_text
+from rayft.transfer.tables.part_names import partition_of, plain_text, table_name
 
 if TYPE_CHECKING:
     from rayft.transfer.mapping.recorded_table import FileVersion, RecordedTable
@@ -113,7 +114,24 @@ class Table:
     @property
     def container(self) -> str:
         """The name of the file in which this is a sheet, a table or a list; otherwise empty."""
-        return self.paths[0].stem if self.part and self.paths and not self.source_table else ""
+        is_within_file = self.part and self.paths and not self.source_table
+        return table_name(self.paths[0]) if is_within_file else ""
+
+    @cached_property
+    def location(self) -> str:
+        """Where the table's files are. For a download, this is replaced by its address.
+
+        Links are not followed, since ``latest.csv`` may lead to another file each day.
+        """
+        if not self.paths:
+            return str(next(iter(self.sources), ""))
+        path = Path(os.path.abspath(self.paths[0]))
+        return str(path.parents[len(partition_of(path))] / table_name(path))
+
+    @cached_property
+    def optional_fields(self) -> Collection[str]:
+        """The columns that may come and go with the rows, since the format has no header."""
+        return ()
 
     def trims(self, *, keeps_blanks: bool) -> bool:
         """Whether blanks around a cell are dropped, unless a column of text protects them."""

@@ -122,6 +122,7 @@ class JoinedSheets(Table):
         super().__init__(name, origin, header, sum(one.row_count for one in sheets), first.paths)
         self.sheet_column = self.header[-1]
         self.part = name
+        self.location = first.location
         self.partitions = {*first.partitions, self.sheet_column}
         self.header_lines = first.header_lines
         self.has_named_header = all(one.has_named_header for one in sheets)

@@ -37,6 +37,7 @@ from rayft.transfer.loads import ImportStopped, failure_text
 from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.plan import ImportPlan
 from rayft.transfer.questions import OpenQuestions
+from rayft.transfer.source_records import named_sources_of
 from rayft.transfer.tables.part_names import is_nameless
 from rayft.transfer.target_graph import has_any
 from rayft.transfer.web.upload_preview import changes_as_json, plan_as_json, question_as_json
@@ -167,6 +168,13 @@ def _preview(target: JobHandle, path: Path, options: ImportOptions) -> dict[str,
             preview["notes"].append("The answers from the last import of these files apply again.")
         if not any(_is_in_graph(target, table.mapping) for table in plan.tables):
             return preview
+        sources = named_sources_of(target, plan.tables) if not options.tables.part else []
+    if len(sources) > 1:
+        preview["unknown_changes"] = "Several named sources have loaded these tables."
+        return preview
+    if sources:
+        preview["notes"].append(f"The changes are those of the source {sources[0]}.")
+        options = replace(options, tables=replace(options.tables, part=sources[0]))
     # The refresh itself asks before it goes beyond these counts, or removes too much.
     counting = replace(
         options, refresh=True, max_removed=1.0, skip_missing_nodes=True, unclaimed="leave"

@@ -134,6 +134,15 @@ CASES = {
         outcomes=[[{"id": 1, "name": "Bob"}], [{"id": 1, "name": "Ada"}, {"id": 1, "name": "Bob"}]],
     ),
     "longer name": Case({"people_new.csv": PEOPLE}, 2, {"people.csv": PEOPLE}),
+    "renamed key": Case(
+        {"people.csv": "ID,name\n1,Ava\n"},
+        2,
+        {"people.csv": "id,name\n1,Ada\n"},
+        outcomes=[[{"id": 1, "name": "Ava"}], [{"id": 1, "name": "Ada"}, {"ID": 1, "name": "Ava"}]],
+    ),
+    "other columns": Case(
+        {"data.csv": "id,item,price\n1,Tea,4\n"}, 2, {"data.csv": "id,name,age\n1,Ada,36\n"}
+    ),
     "which source": Case({"people.csv": PEOPLE}, 1, {"people.csv": PEOPLE}, False, "--part crm"),
     "whose facts": Case(
         {"people.csv": f"{PEOPLE}4,Di\n"},
@@ -355,6 +364,23 @@ def test_the_next_file_shows_its_changes(command: Command, action: str, names: l
     assert [node["name"] for node in command.nodes()] == ["Ada", "Bob", "Cy"]
     assert "report" in upload.respond(command.graph, Path("d"), [], action)
     assert [node["name"] for node in command.nodes()] == names
+
+
+def test_the_preview_counts_the_changes_of_the_source_that_has_the_table(command: Command) -> None:
+    write({"people.csv": PEOPLE})
+    command("d --part crm")
+    write({"people.csv": "id,name\n1,Ada\n2,Bo\n"})
+    (row,) = preview(command)["changes"]["rows"]
+    assert (row["changed"], row["removed"]) == (1, 1)
+    command("d --part hr")
+    assert "Several named sources" in preview(command)["unknown_changes"]
+
+
+def test_an_upload_is_not_taken_for_the_same_file(command: Command) -> None:
+    write({"data.csv": "id,name,age\n1,Ada,36\n"})
+    upload.respond(command.graph, Path("d"), [], "import")
+    write({"data.csv": "id,name,price\n1,Tea,4\n"})
+    assert "questions" in upload.respond(command.graph, Path("d"), [], "import")
 
 
 def test_the_web_ui_asks_no_question_twice(command: Command) -> None:

@@ -1,5 +1,6 @@
 """Which earlier table a file is, which of its rows are old, and which flags apply again."""
 
+import gzip
 import json
 from pathlib import Path
 
@@ -80,6 +81,8 @@ def test_another_file_of_the_same_name_overwrites_nothing(
         ("a/people.csv", "a/../a/people.csv"),
         ("people-2027-01-10.csv", "people-2027-01-11.csv"),
         ("2027-01-10/people.csv", "2027-01-11/people.csv"),
+        ("2027/01/10/people.csv", "2027/01/11/people.csv"),
+        ("people/part-00000-1f.csv", "people/part-00000-e7.csv"),
     ],
 )
 def test_a_renamed_column_in_the_same_location_needs_no_question(
@@ -90,11 +93,147 @@ def test_a_renamed_column_in_the_same_location_needs_no_question(
     assert command.graph.values(NAMES) == ["Person Ava"]
 
 
-def test_a_file_from_another_folder_is_asked_about_once(command: Command) -> None:
-    load(command, "a/people.csv", "id,name,age\n1,Ada,36\n")
-    load(command, "b/people.csv", "id,name,years\n1,Ava,37\n", "--same-as people=people")
-    load(command, "c/people.csv", "id,name,born\n1,Eve,1990\n")
-    assert command.graph.values(NAMES) == ["Person Eve"]
+def test_an_answer_about_columns_confirms_no_further_file(command: Command) -> None:
+    load(command, "a/class1.csv", "id,name,age\n1,Ada,36\n")
+    load(command, "b/class1.csv", "id,name,years\n1,Ava,37\n", "--same-as class1=class1")
+    load(command, "a/class1.csv", "id,name,born\n1,Eve,1990\n")
+    load(command, "c/class1.csv", "id,name,price\n1,Tea,4\n", status=1)
+    load(command, "a/class2.csv", "id,name,born\n1,Bo,1991\n", status=1)
+    assert command.graph.values(NAMES) == ["Class Eve"]
+    assert len(command.graph.values("SHOW SOURCES")) == 1
+
+
+def test_an_answer_about_names_confirms_no_other_columns(command: Command) -> None:
+    load(command, "data1.csv", "id,name,age\n1,Ada,36\n")
+    load(command, "data2.csv", "id,name,age\n1,Ava,36\n", "--same-as data2=data1")
+    load(command, "data3.csv", "id,name,price\n1,Tea,4\n", status=1)
+
+
+@pytest.mark.parametrize("second", ["b/data", "data2"])
+def test_tables_with_other_columns_share_no_label_unasked(command: Command, second: str) -> None:
+    load(command, "data.csv", "id,name,age\n1,Ada,36\n")
+    load(command, f"{second}.csv", "id,name,price\n11,Tea,4\n", status=1)
+    answer = f"--same-as {Path(second).name}=none"
+    assert answer in command.said
+    command(f"{second}.csv {answer}")
+    for flags in ("", answer, "--refresh"):
+        load(command, f"{second}.csv", "id,name,price\n11,Tea,4\n1,Jam,3\n", flags)
+        load(command, "data.csv", "id,name,age\n1,Ava,37\n")
+    assert command.graph.values(NAMES) == ["Data Ava", "Data2 Tea", "Data2 Jam"]
+
+
+@pytest.mark.parametrize("mode", ["", "--refresh"])
+@pytest.mark.parametrize(
+    ("flags", "label"),
+    [("--nodes South=south/people.csv", "South"), ("south --same-as people=none", "Person2")],
+)
+def test_the_location_says_which_of_two_labels_a_file_has(
+    command: Command, flags: str, label: str, mode: str
+) -> None:
+    load(command, "north/people.csv", "id,name\n1,Ada\n")
+    command.write({"south/people.csv": "id,name\n1,Bo\n"})
+    command(flags)
+    load(command, "south/people.csv", "id,name\n1,Bob\n", mode)
+    load(command, "north/people.csv", "id,name\n1,Ava\n", mode)
+    for number in (1, 2):
+        load(command, "west/people.csv", f"id,name\n{number},Cy\n", mode, status=1)
+    assert command.graph.values(NAMES) == ["Person Ava", f"{label} Bob"]
+
+
+def test_optional_fields_make_no_other_table(command: Command) -> None:
+    first = '{"id": 1, "name": "Ada", "phone": "1"}\n{"id": 2, "name": "Bo"}\n'
+    load(command, "monday/users.jsonl", first)
+    load(command, "tuesday/users.jsonl", first.replace("phone", "fax").replace("Ada", "Ava"))
+    assert command.graph.values(NAMES) == ["User Ava", "User Bo"]
+
+
+@pytest.mark.parametrize("mode", ["", "--refresh"])
+@pytest.mark.parametrize(("days", "label"), [((0, 1, 0), "User"), ((1, 0, 1), "Result")])
+def test_a_list_stays_its_table_whatever_other_lists_its_document_has(
+    command: Command, days: tuple[int, ...], label: str, mode: str
+) -> None:
+    for day, error_count in enumerate(days):
+        document = {"errors": [{"text": "late"}] * error_count}
+        document["results"] = [{"id": 1, "name": f"Ada {day}"}]
+        load(command, "users.json", json.dumps(document), mode)
+    assert command.graph.values("MATCH (n {id: 1}) RETURN labels(n)[0] + n.name") == [
+        f"{label}Ada 2"
+    ]
+
+
+def test_a_renamed_list_duplicates_nothing_unasked(command: Command) -> None:
+    load(command, "shop.json", customers((1, "Ada")))
+    load(command, "shop.json", customers((1, "Ava")).replace("customers", "clients"), status=1)
+    command("shop.json --same-as clients=customers")
+    command("shop.json")
+    assert command.graph.values(NAMES) == ["Customer Ava"]
+
+
+def test_compression_makes_no_other_table(command: Command) -> None:
+    load(command, "shop.json", customers((1, "Ada")))
+    Path("shop.json.gz").write_bytes(gzip.compress(customers((1, "Ava")).encode()))
+    command("shop.json.gz")
+    assert command.graph.values(NAMES) == ["Customer Ava"]
+
+
+@pytest.mark.parametrize("mode", ["", "--refresh"])
+def test_an_emptied_table_is_forgotten_when_another_takes_its_label(
+    command: Command, mode: str
+) -> None:
+    load(command, "class1.csv", "id,name\n1,Ada\n")
+    command.graph.run("MATCH (n) DELETE n", {})
+    load(command, "class2.csv", "id,name\n1,Bo\n2,Cy\n3,Di\n", mode)
+    load(command, "class2.csv", "id,name\n1,Bo\n2,Cy\n", "--refresh --max-removed 0.5")
+    command("class1.csv", status=1)
+    assert command.graph.values(NAMES) == ["Class Bo", "Class Cy"]
+
+
+def test_the_dots_of_a_date_do_not_cut_a_name(command: Command) -> None:
+    load(command, "customers_10.01.2027_export.csv", "id,name\n1,Ada\n")
+    load(command, "orders.2027-01-10.csv", "id,name\n1,Tea\n")
+    assert command.graph.values(NAMES) == ["CustomersExport Ada", "Order Tea"]
+
+
+# ----------------------------------------------------------------- renamed columns
+
+
+@pytest.mark.parametrize("mode", ["", "--refresh"])
+@pytest.mark.parametrize(
+    ("old", "new", "flags"),
+    [
+        ("id", "ID", ""),
+        ("id", "customer_id", ""),
+        ("mail", "Mail", "--id mail"),
+        ("a", "b", "--id a"),
+    ],
+)
+def test_a_renamed_key_duplicates_nothing(
+    command: Command, old: str, new: str, flags: str, mode: str
+) -> None:
+    load(command, "customers.csv", f"{old},name\n1,Ada\n2,Bo\n", flags)
+    command.graph.run("MATCH (n) SET n.score = 7", {})
+    load(command, "customers.csv", f"{new},name\n1,Ava\n2,Bo\n", mode, status=1)
+    answer = f"--column customers.{new}={old} --id customers.{new}"
+    assert answer in command.said
+    command(f"customers.csv {mode} {answer}")
+    load(command, "customers.csv", f"{new},name\n1,Eve\n2,Bo\n", mode)
+    assert command.nodes() == [
+        {old: 1, "name": "Eve", "score": 7},
+        {old: 2, "name": "Bo", "score": 7},
+    ]
+
+
+@pytest.mark.parametrize(("stored_as", "node_count"), [("amount", 3), ("sum", 5)])
+def test_a_renamed_column_repeats_no_rows_without_a_key_unasked(
+    command: Command, stored_as: str, node_count: int
+) -> None:
+    pay(command, [10, 5])
+    load(command, "payments.csv", "means,sum\ncash,10\ncash,5\ncash,7\n", status=1)
+    answer = f"--column payments.sum={stored_as}"
+    assert answer in command.said
+    command(f"payments.csv {answer}")
+    command("payments.csv")
+    assert len(command.nodes()) == node_count
 
 
 @pytest.mark.parametrize(

@@ -325,3 +325,14 @@ def test_parts_on_the_web_have_the_name_of_their_folder(db, web):
         web.pages[f"/{path}"] = (200, {}, f"id,name\n{number},a\n".encode())
     db.import_files(*(f"{web.url}/{path}" for path in rows))
     assert [ids(db), ids(db, "Shop")] == [[1, 2], [1]]
+
+
+def test_the_query_of_a_url_tells_tables_with_other_columns_apart(db, web):
+    web.pages["/export.csv?sheet=1"] = 200, {}, b"id,name,age\n1,Ada,36\n"
+    web.pages["/export.csv?sheet=2"] = 200, {}, b"id,name,price\n1,Tea,4\n"
+    db.import_files(f"{web.url}/export.csv?sheet=1")
+    with pytest.raises(rayft.FrameError, match="Is it the same table"):
+        db.import_files(f"{web.url}/export.csv?sheet=2")
+    web.pages["/export.csv?sheet=1"] = 200, {}, b"id,name,years\n1,Ava,37\n"
+    db.import_files(f"{web.url}/export.csv?sheet=1")
+    assert db.query("MATCH (n) RETURN n.name").single()[0] == "Ava"
