@@ -157,8 +157,10 @@ def sorted_pairs(near: PositionArray, far: PositionArray) -> tuple[PositionArray
     """The distinct pairs of different positions, as (lesser, greater), in ascending order."""
     # Two 32-bit positions side by side are read as one 64-bit integer, which is fast to sort.
     halves = np.empty((len(near), 2), dtype="<i4")
-    np.maximum(near, far, out=halves[:, 0])
-    np.minimum(near, far, out=halves[:, 1])
+    greater = halves[:, 0]
+    lesser = halves[:, 1]
+    np.maximum(near, far, out=greater)
+    np.minimum(near, far, out=lesser)
     halves = distinct(halves.view("<i8").ravel().compress(near != far)).view("<i4")
     return halves[1::2].copy(), halves[::2].copy()
 

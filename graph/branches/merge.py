@@ -362,7 +362,9 @@ class _Merger:
                     self._check()
                     keys = self._branch.values_of(index, nodes[rows])
                     places, holders = self._parent.index_lookup_rows(index, keys)
-                    found[rows[places[holders != nodes[rows[places]]]]] = True
+                    held_rows = rows[places]
+                    has_other_holder = holders != nodes[held_rows]
+                    found[held_rows[has_other_holder]] = True
         return found
 
     def _nodes_with_duplicates(self, reverted: RevertedNodes) -> IntArray:

@@ -103,7 +103,9 @@ class _SearchSide(Frontiers):
         order = order[~self.seen(pairs[order])]
         first = order[run_starts(pairs[order])]
         kept = order if self._every else first
-        self.levels.append(np.stack((pairs[kept], relationships[kept], self.nodes[places[kept]])))
+        origins = self.nodes[places[kept]]
+        level = pairs[kept], relationships[kept], origins
+        self.levels.append(np.stack(level))
         self._held.add(self.levels[-1].nbytes)
         self.pairs, self.searches, self.nodes = (
             pairs[first],

@@ -165,6 +165,8 @@ def _cycle_within(network: Network, tree: SearchTree, depth: int) -> int:
         # Index 0 is the root. An edge closes a cycle if it joins two labels, or loops at the root.
         label = np.where(here == 0, relationships, labels[here])
         closes = np.where(there == 0, here == 0, label != labels[there])
-        lengths = tree.depths[here[closes]] + 1 + tree.depths[there[closes]]
+        near_ends = here[closes]
+        far_ends = there[closes]
+        lengths = tree.depths[near_ends] + 1 + tree.depths[far_ends]
         best = int(lengths.min(initial=best))
     return best

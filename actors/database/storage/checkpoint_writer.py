@@ -371,7 +371,8 @@ class CheckpointWriter(MendingSink, SeparatingSink):
             new_number, file = self._blocks.renumber(self._draft, self._base.files[old_number])
             if file is None:
                 continue
-            rows = [Row(*row) for row in all_rows[all_rows["file"] == old_number].tolist()]
+            is_in_old_file = all_rows["file"] == old_number
+            rows = [Row(*row) for row in all_rows[is_in_old_file].tolist()]
             file.unreachable = dead_spans([(row.offset, row.size) for row in rows], file.size)
             self._base.files[old_number].is_left = True
             self._renumbered[new_number] = file

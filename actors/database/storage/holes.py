@@ -45,7 +45,8 @@ def clean_files(disk: Disk, checkpoint: Checkpoint) -> set[int]:
     settled = checkpoint.manifest.settled
     clean = set()
     for number, file in checkpoint.files.items():
-        live = rows[rows["file"] == number][["offset", "size"]].tolist()
+        is_in_file = rows["file"] == number
+        live = rows[is_in_file][["offset", "size"]].tolist()
         live += [settled[2:]] if settled is not None and settled[1] == number else []
         dead = dead_spans(live, file.size)
         if not dead or (disk.frees_holes(file.path) and _are_zeros(file, dead)):

@@ -487,7 +487,8 @@ def _add_terms(sums: Vector, rows: IntArray, signs: list[int], terms: list[Vecto
     ``rows`` is sorted. Floats are added in order, whereas integers may be added in any order.
     """
     if sums.kind is Kind.INT and rows[0] == rows[-1]:
-        sums.data[rows[0]] += np.dot(signs, [term.data.sum() for term in terms])
+        totals = [term.data.sum() for term in terms]
+        sums.data[rows.item(0)] += np.dot(signs, totals)
         return
     if signs == [1]:
         with np.errstate(all="ignore"):

@@ -481,6 +481,7 @@ class DeviationAggregate(Aggregate[DeviationState]):
     def finish(self, state: DeviationState, group_count: int) -> Vector:
         counts = grown(state.counts, group_count)[:group_count]
         squares = grown(state.squares, group_count)[:group_count]
-        divisor = np.maximum(counts - (0 if self.population else 1), 1)
+        degrees_of_freedom = counts if self.population else counts - 1
+        divisor = np.maximum(degrees_of_freedom, 1)
         deviations = np.where(counts > 1, np.sqrt(squares / divisor), 0.0)
         return Vector(Kind.FLOAT, deviations, counts > 0)

@@ -63,8 +63,10 @@ def levenshtein(context: Context, first: Letters, second: Letters) -> Array:
 
 
 def similarity(context: Context, first: Letters, second: Letters) -> Array:
-    longer = np.maximum(np.maximum(first.lengths, second.lengths), 1)
-    return np.divide(longer - levenshtein(context, first, second), longer)
+    longer = np.maximum(first.lengths, second.lengths)
+    divisors = np.maximum(longer, 1)
+    kept_counts = divisors - levenshtein(context, first, second)
+    return np.divide(kept_counts, divisors)
 
 
 def fuzzy(context: Context, first: Letters, second: Letters) -> Array:

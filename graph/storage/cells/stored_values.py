@@ -202,7 +202,9 @@ class ValuePage:
     def nulls(self) -> BoolArray:
         """Return a mask of the null values."""
         offsets, kinds, data = map(np.asarray, self._views or self._read())
-        found: BoolArray = (kinds == _ENCODED) & (np.diff(offsets) == 1) & (data[offsets[:-1]] == 0)
+        starts = offsets[:-1]
+        first_bytes = data[starts]
+        found: BoolArray = (kinds == _ENCODED) & (np.diff(offsets) == 1) & (first_bytes == 0)
         return found
 
     def with_nulls(self, is_replaced: BoolArray) -> bytes:

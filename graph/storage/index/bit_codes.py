@@ -68,7 +68,9 @@ def rotated_directions(vectors: Floats) -> tuple[Floats, Floats]:
     count, dimensions = vectors.shape
     lengths = np.sqrt(np.einsum("ij,ij->i", vectors, vectors))
     rotated = np.zeros((count, 64 * code_words(dimensions)), np.float32)
-    np.divide(vectors, np.where(lengths, lengths, 1)[:, np.newaxis], out=rotated[:, :dimensions])
+    divisors = np.where(lengths, lengths, 1)[:, np.newaxis]
+    unit_vectors = rotated[:, :dimensions]
+    np.divide(vectors, divisors, out=unit_vectors)
     for signs in _rotation_signs(rotated.shape[1]):
         rotated *= signs
         spectrum = np.fft.fft(rotated.view(np.complex64), norm="ortho")

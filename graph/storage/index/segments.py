@@ -243,7 +243,9 @@ def built[T](
         keys = ranks[np.fromiter(numbers, np.int64)] << _TERM_SHIFT | places << FREQUENCY_BITS
         keys.sort()
         bounds = _bounds_of_equal_values(keys)
-        postings = keys[bounds[:-1]] | np.minimum(bounds[1:] - bounds[:-1], FREQUENCY_MAX)
+        firsts = bounds[:-1]
+        counts = bounds[1:] - firsts
+        postings = keys[firsts] | np.minimum(counts, FREQUENCY_MAX)
         dictionaries.append(
             _build_dictionary(terms, _bounds_of_equal_values(postings >> _TERM_SHIFT), postings)
         )
@@ -348,7 +350,12 @@ def _build_dictionary(terms: list[bytes], starts: IntArray, postings: IntArray) 
         )
         hashes.sort()
         bounds = begins[rows] - begins[start], starts[rows] - starts[start]
-        arrays = [len(page_terms)], *bounds, hashes, postings[starts[start] : starts[stop]]
+        arrays = (
+            [len(page_terms)],
+            *bounds,
+            hashes,
+            postings[starts.item(start) : starts.item(stop)],
+        )
         head = np.concatenate(arrays).astype(np.uint32).tobytes()
         pages.append(SegmentPage(SEPARATOR.join([head, *page_terms, b""])))
         fences.append(_shortest_fence(terms[start - 1], terms[start]) if start else b"")

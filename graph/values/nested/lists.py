@@ -136,7 +136,9 @@ class ListVector(NestedVector):
 
         A negative position counts from the end of the list.
         """
-        offsets: IntArray = np.add(np.where(positions < 0, self.sizes, 0), positions)
+        is_from_end = positions < 0
+        origins = np.where(is_from_end, self.sizes, 0)
+        offsets: IntArray = np.add(origins, positions)
         inside = (offsets >= 0) & (offsets < self.sizes)
         if not inside.any():
             return Vector.nulls(Kind.OBJECT, len(self))

@@ -195,10 +195,14 @@ class DifferenceWriter:
         starts = np.cumsum([0, *map(len, added)])
 
         def creations(numbers: IntArray) -> WriteSet:
-            changes, cuts = WriteSet(allows_nested=True), np.searchsorted(numbers, starts)
+            changes = WriteSet(allows_nested=True)
+            cuts = np.searchsorted(numbers, starts)
             for group in np.flatnonzero(np.diff(cuts)).tolist():
-                some = added[group][numbers[cuts[group] : cuts[group + 1]] - starts[group]]
-                changes.extend(self._batch(groups[group], some).write_set(cuts.item(group)))
+                first = cuts.item(group)
+                stop = cuts.item(group + 1)
+                places = numbers[first:stop] - starts.item(group)
+                batch = self._batch(groups[group], added[group].take(places))
+                changes.extend(batch.write_set(first))
             return changes
 
         return _batches(np.arange(starts[-1]), creations)

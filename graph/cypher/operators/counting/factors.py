@@ -64,7 +64,8 @@ def places_in(nodes: IntArray, ids: IntArray) -> IntArray:
     # Consecutive nodes need only a subtraction. Dense ones get a lookup table, and sparse ones a
     # binary search.
     if high - low + 1 == stop - first:
-        np.subtract(ids, low - first, out=places[within])
+        places_within = places[within]
+        np.subtract(ids, low - first, out=places_within)
     elif high - low < _CELLS_PER_ID * len(ids):
         table = np.full(high - low + 1, -1, dtype=np.int32)
         table[nodes[first:stop] - low] = np.arange(first, stop, dtype=np.int32)

@@ -160,10 +160,9 @@ class DeferredRows:
             keys = [key.take(rows) for key in self._keys_of(chunk)]
             groups, count = grouper.assign(keys, len(rows))
             if count > len(first_row_of_group):
-                first_row_of_group = np.append(
-                    first_row_of_group,
-                    input_rows[rows[first_rows(groups, len(first_row_of_group), count)]],
-                )
+                rows_of_new_groups = rows[first_rows(groups, len(first_row_of_group), count)]
+                new_first_rows = input_rows[rows_of_new_groups]
+                first_row_of_group = np.append(first_row_of_group, new_first_rows)
             # A row's leader is the number of the first row with the same keys. The placeholders are
             # dropped, since they hold no data.
             leaders = input_rows.copy()

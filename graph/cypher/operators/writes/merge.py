@@ -118,7 +118,9 @@ class MergeOperator(WriteOperator, kw_only=True):
             if node.names:
                 groups = rows_by_names(node.labels_of(joined, unrecorded(execution)))
             for labels, rows in groups.items():
-                matched_ids = joined.columns[node.variable].data[rows[~created[rows]]]
+                is_matched = ~created[rows]
+                matched_rows = rows[is_matched]
+                matched_ids = joined.columns[node.variable].data[matched_rows]
                 if len(matched_ids):
                     yield Match(True, labels, tuple(wanted.columns), matched_ids)
                 if len(matched_ids) < len(rows) and not relationships:

@@ -215,8 +215,9 @@ def _named_between(
     for rows, ids in relationships_between(
         root, sources[low_degree_rows], targets[low_degree_rows], direction, None
     ):
-        same = root.relationship_types(ids) == wanted[low_degree_rows[rows]]
-        yield low_degree_rows[rows[same]], ids[same]
+        found_rows = low_degree_rows[rows]
+        same = root.relationship_types(ids) == wanted[found_rows]
+        yield found_rows[same], ids[same]
     hubs = np.flatnonzero(degrees > _ALL_TYPES_DEGREE_MAX)
     for names, places in rows_by_names([types[row] for row in hubs.tolist()]).items():
         hub_rows = hubs[places]
