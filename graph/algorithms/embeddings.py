@@ -107,7 +107,9 @@ def _initial_vectors(graph: Graph, degrees: Any, options: Options, budget: Budge
     vectors = np.zeros((graph.count, dimension), dtype=np.float32)
     for rows in _blocks(vectors, budget):
         signs = _random_signs(graph.ids[rows], random_width, seed)
-        np.multiply(signs, scales[rows, None], out=vectors[rows, :random_width])
+        row_scales = scales[rows, None]
+        random_part = vectors[rows, :random_width]
+        np.multiply(signs, row_scales, out=random_part)
     used = 0
     for name, values in options["features"] or ():
         features = node_values.as_matrix(name, values, budget)

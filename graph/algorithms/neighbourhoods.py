@@ -239,7 +239,9 @@ def _best(rows: Any, columns: Any, costs: FloatArray, starts: Any, top: int) -> 
     if len(long := np.flatnonzero(lengths > top)):
         cuts = starts[long, None] + lengths[long, None] * np.arange(top + 1) // top
         least = np.minimum.reduceat(np.append(costs, np.inf), cuts.ravel()).reshape(cuts.shape)
-        bounds[long] = np.minimum(least[:, :top].max(axis=1), bounds[long])
+        sampled_bounds = least[:, :top].max(axis=1)
+        given_bounds = bounds[long]
+        bounds[long] = np.minimum(sampled_bounds, given_bounds)
     found = np.flatnonzero(costs <= bounds.repeat(lengths))
     # Ranks make one integer of two keys, which sorts several times as fast as ``lexsort``.
     ranks = np.unique(costs.take(found), return_inverse=True)[1]

@@ -333,7 +333,9 @@ class _DuplicateResolver:
                 # Replace each end that is a folded node by its survivor.
                 for nodes_at in (starts, ends):
                     moved = among(nodes_at, folded)
-                    nodes_at[moved] = survivors[np.searchsorted(folded, nodes_at[moved])]
+                    moved_nodes = nodes_at[moved]
+                    places_in_folded = np.searchsorted(folded, moved_nodes)
+                    nodes_at[moved] = survivors[places_in_folded]
                 rows = np.array(
                     [one not in existing_shapes for one in _shapes(merged, ids, (starts, ends))]
                 )

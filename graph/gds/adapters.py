@@ -456,7 +456,8 @@ def _node_similarity(run: Invocation) -> AlgorithmResult:
         order = np.argsort(
             found["similarity"] * (-1 if configuration["topN"] else 1), kind="stable"
         )
-        found |= {name: found[name][order[:total]] for name in _PAIRS}
+        best = order[:total]
+        found |= {name: found[name][best] for name in _PAIRS}
     return _pairs(run, found)
 
 

@@ -401,5 +401,7 @@ def _distances_alone(
             depths[goals.searchsorted(tree.nodes[hits])] = tree.depths[hits]
             if depths.min() >= 0:
                 break
-        found[group] = np.where(depths[numbers] <= limits[group], depths[numbers], -1)
+        group_depths = depths[numbers]
+        is_within_limit = group_depths <= limits[group]
+        found[group] = np.where(is_within_limit, group_depths, -1)
     return found

@@ -118,7 +118,8 @@ class TextCells(TypedCells):
             return self._with_rows(self.array[rows], rows)
         row = range(len(self))[rows]
         offsets, data = self.buffers
-        text = data[offsets[row] : offsets[row + 1]].tobytes().decode("utf-8", "surrogatepass")
+        encoded = data[offsets.item(row) : offsets.item(row + 1)]
+        text = encoded.tobytes().decode("utf-8", "surrogatepass")
         if self.nulls[row]:
             return None
         return Quoted(text) if self.quoted is not None and self.quoted[row] else text

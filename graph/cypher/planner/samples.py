@@ -286,9 +286,8 @@ class Sample:
             return ids, total
         # Jitter the ids: evenly spaced ones might all fail a test like ``n.id % 2 = 1``.
         if total > _NODES_MAX:
-            near = np.minimum(
-                ids + _SHUFFLED[::-1][: len(ids)] % _JITTER_IDS, root.next_node_id - 1
-            )
+            jittered = ids + _SHUFFLED[::-1][: len(ids)] % _JITTER_IDS
+            near = np.minimum(jittered, root.next_node_id - 1)
             fits = root.nodes_alive(near) if label is None else root.has_label(near, label)
             ids = np.where(fits, near, ids)
         return ids, total

@@ -100,7 +100,10 @@ def _cells(matrix: Bytes, form: re.Match[str]) -> tuple[IntArray, ...] | None:
     digits = columns - np.uint8(ord("0"))
     # Where the first text has a digit, all must have one. Elsewhere all must be equal to it, except
     # for the sign of the offset.
-    is_right = np.where(digits[:, 0] < 10, digits.max(axis=1) < 10, np.ptp(columns, axis=1) == 0)
+    begins_with_digit = digits[:, 0] < 10
+    has_only_digits = digits.max(axis=1) < 10
+    is_constant = np.ptp(columns, axis=1) == 0
+    is_right = np.where(begins_with_digit, has_only_digits, is_constant)
     signs = columns[form.start("sign")]
     if form["sign"]:
         is_right[form.start("sign")] = ((signs == ord("+")) | (signs == ord("-"))).all()

@@ -383,7 +383,8 @@ class _Detours:
             if not len(goals):
                 return
             steps = turns[batch]
-            steps = steps[among(parents[steps], distinct(owners))]
+            is_from_owner = among(parents[steps], distinct(owners))
+            steps = steps[is_from_owner]
             if len(steps):
                 longer = trails.longer(parents[steps], relationships[steps], nodes[steps])
                 yield from self.search(longer, parents[steps], owners, goals)
