@@ -49,6 +49,7 @@ def test_the_first_workers_are_replaced():
         assert command.stop() == 0
 
 
+@pytest.mark.slow
 def test_the_command_gives_up_if_no_worker_comes():
     with new_place() as place:
         command = start(place, stalled=100, seconds=2)

@@ -48,7 +48,8 @@ def test_a_killed_gateway_comes_back(cluster: Cluster) -> None:
 
 
 # In CI, test_rolling_upgrade.py and test_ray_up.py restart all servers while clients write.
-@pytest.mark.parametrize("restarted", ["leader", pytest.param("all", marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("restarted", ["leader", "all"])
 def test_servers_are_restarted_while_clients_write(cluster: Cluster, restarted: str) -> None:
     leader = cluster.wait_until_whole()
     label = f"Restart{restarted.title()}"

@@ -55,6 +55,7 @@ def test_servers_and_gateways_are_ended_no_sooner_than_their_command(cluster: Cl
     assert set(scores) == {own}
 
 
+@pytest.mark.slow  # in CI, test_readme.py stops the command and starts it again
 def test_after_a_stop_nothing_runs_and_a_restart_has_the_data(cluster: Cluster) -> None:
     with cluster.driver() as driver, driver.session() as session:
         session.run("CREATE (:Kept {name: 'Ada'})-[:KNOWS {since: 1833}]->(:Kept {name: 'Bob'})")

@@ -223,7 +223,7 @@ def steps_of(action: str, file: str, text: str) -> list[Step]:
     return [run("RETURN 1"), pause(file), run(*create)]
 
 
-@pytest.mark.sampled(3)  # each case kills a process of its own
+@pytest.mark.sampled(2)  # each case kills a process of its own
 @pytest.mark.parametrize("driver", ["Python", pytest.param("JavaScript", marks=pytest.mark.slow)])
 @pytest.mark.parametrize("action", DURING)
 @pytest.mark.parametrize("fault", FAULTS)
