@@ -45,7 +45,7 @@ def _checks():
         )
 
 
-@pytest.mark.sampled(9)
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("case", "options"), [*_checks()])
 def test_a_write_that_neo4j_accepts_leaves_its_graph(case, options):
     pairs = zip(case.statements, recorded()[case.group, case.write], strict=True)

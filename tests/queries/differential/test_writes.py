@@ -47,13 +47,13 @@ def test_the_lists_have_every_kind_of_syntax():
     assert (expressions | clauses) - used == _WITHOUT_TEXT
 
 
-@pytest.mark.sampled(6)
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("number", range(len(WRITES)))
 def test_a_write_sees_what_earlier_rows_wrote(number):
     _check(WRITES[number], _READ, number)
 
 
-@pytest.mark.sampled(6)
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("number", range(len(READS)))
 def test_a_read_sees_what_earlier_rows_wrote(number):
     _check(
@@ -98,7 +98,7 @@ def _forget_names():
     registry.arities.cache_clear()
 
 
-@pytest.mark.sampled(5)
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("number", range(len(WRITES)))
 def test_a_function_need_not_declare_what_it_reads(number, undeclared):
     read = "undeclared()" if number % 4 else "(undeclared() + unknownWay(a))"

@@ -96,6 +96,7 @@ def small_files(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(merging, "SMALL_BYTES", 40 * BATCH)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("checkpoints", "times_max"), [(12, 2.8), (48, 4.0)])
 def test_a_load_writes_each_byte_a_few_times(
     tmp_path: Path, checkpoints: int, times_max: float

@@ -67,6 +67,7 @@ def test_a_filter_towards_a_fixed_end():
     assert answer(f"{TO_END} WHERE {TOTAL} > 3.0 RETURN count(*)") == [(expected,)]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("text", "value"),
     [

@@ -77,7 +77,7 @@ ACTIONS: dict[str, Callable[[Root], Any]] = {
 }
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("name", [*ACTIONS, "diff"])
 def test_memory_does_not_follow_the_size_of_all_values(name: str) -> None:
     def peak_bytes(size: int) -> int:

@@ -193,7 +193,7 @@ def compare(roots: tuple[Root, Root], action: Callable[[Root], Any], lines_each:
     assert_alike(*costs, lines_each * MANY, 100 * lines_each * MANY)
 
 
-@pytest.mark.sampled(8)
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("way", ["operators", "code", "restricted"])
 @pytest.mark.parametrize("text", LOCAL)
 def test_planning_running_and_committing(

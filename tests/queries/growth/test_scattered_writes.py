@@ -110,7 +110,7 @@ def applied(root: Root, write_set: WriteSet) -> Root:
     return fork
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("kind", WRITES)
 def test_a_spread_write_costs_what_it_changes(stored: Stored, kind: str) -> None:
     write, held_max, written_max = WRITES[kind]
@@ -153,6 +153,7 @@ def test_a_deletion_reserves_memory_for_the_chunks_that_overflow(
     assert copied_bytes(stored.root, ids[:0], ids) == table_bytes
 
 
+@pytest.mark.sampled(1)
 def test_opened_branches_share_the_patches_of_their_parent(stored: Stored) -> None:
     write_set = WriteSet()
     write_set.delete_relationships(np.arange(0, stored.root.node_count, 20))

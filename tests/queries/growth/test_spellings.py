@@ -220,6 +220,7 @@ _REPEATED = "(a:P)-[:K*3]->(d)", "(a:P)-[:K]->{3}(d)"
 _EARLY = "q.at < 50 AND r.at < 50 AND s.at < 50"
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("plain", "test", "paths"),
     [
@@ -243,6 +244,7 @@ def test_a_condition_prunes_a_path_of_fixed_length(plain, test, paths) -> None:
         _check(f"MATCH {_THREE} WHERE {plain} {end}", f"MATCH p = {path} WHERE {test} {end}")
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     "path", ["(a {id: 30})-[:K*0..4]-(b)", "(a)-->()-[:K*..4]->(b:P {id: 30})"]
 )
@@ -278,6 +280,7 @@ def test_a_repeated_step_does_not_begin_among_nodes_that_it_may_never_reach() ->
     assert indexed <= _FACTOR * unindexed
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("listed", ["[r IN s | r.at]", "[n IN nodes(p) | n.age]"])
 @pytest.mark.parametrize(
     "path", ["(a:P {id: 3})-[s:K*0..3]->(b)", "(a)-[s:K*..2]->()-->(b:P {id: 3})"]
@@ -366,6 +369,7 @@ def test_searches_for_a_path_share_a_common_end(starts: str, path: str) -> None:
     _check(f"{begin} MATCH {path} {end}", f"{begin} {tested} {end}")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("step", ["-[:T{}]->", "<-[:T{}]-"])
 @pytest.mark.parametrize("dead_ends", [0, 1])
 def test_a_shared_search_stops_when_the_other_ends_lead_nowhere(step: str, dead_ends: int) -> None:

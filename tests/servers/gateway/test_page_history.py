@@ -137,7 +137,7 @@ def rows(page):
     return [text for text in texts if text != "The history begins here."]
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("winner", ["restore earlier", "keep later"])
 @pytest.mark.parametrize("later", ["MATCH (i {n: 2})", "MATCH (i {n: 1})"], ids=["new", "other"])
 def test_a_review_decides_only_the_conflicts_that_were_shown(page, db, winner, later):

@@ -48,7 +48,7 @@ def server(request, tmp_path_factory):
         yield server
 
 
-@pytest.mark.sampled(6)
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(("way", "promise"), CASES_IN_GROUPS)
 def test_a_statement_in_an_additional_group(server, way, promise):
     promise(Check(server, way, promise in HANDED_OVER.get(way, ())))

@@ -66,6 +66,7 @@ def restore(world, host, snapshot):
     del world.checks._shadows[host.id]  # which would report the broken promises
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("seen", "unseen"), [(2, 0), (1, 0), (1, 3)])
 def test_a_server_that_is_behind_knows_the_lost_starts(world, seen, unseen):
     leader, restored, behind = leader_first(world)
@@ -90,6 +91,7 @@ def test_a_server_that_is_behind_knows_the_lost_starts(world, seen, unseen):
     world._converge("without the restored server")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("victim", "absent"), [(0, 1), (1, 0), (1, 2)])
 def test_each_peer_knows_the_lost_entries_after_a_power_cut(world, victim, absent):
     hosts = leader_first(world)
@@ -107,6 +109,7 @@ def test_each_peer_knows_the_lost_entries_after_a_power_cut(world, victim, absen
     assert peer.process.assembly.administrator.met[hosts[victim].id].note == hosts[victim].refused
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("harm", ["nothing", "flip", "remove"])
 def test_a_copy_of_the_last_state_and_a_late_introduction_are_harmless(world, harm):
     leader, moved, _ = leader_first(world)

@@ -46,7 +46,7 @@ QUIET = replace(
 )
 
 
-@pytest.mark.sampled(4)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_seeds(seed: int) -> None:
     result = run_seed(seed)

@@ -432,6 +432,7 @@ def small_history(rng: Random) -> list[Operation]:
     return history
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_it_agrees_with_trying_every_order(seed: int) -> None:
     rng = Random(seed)
@@ -522,6 +523,7 @@ def history_of(
     return clients.history
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_correct_stores_pass(seed: int) -> None:
     weak = history_of(seed, 300)

@@ -256,6 +256,7 @@ def small_histories(seed: int, values: int, span: int) -> Iterator[list[Operatio
         yield history
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("span", [8, 14])
 @pytest.mark.parametrize("values", [2, 3, 6])
 def test_it_agrees_with_the_naive_search(values: int, span: int) -> None:

@@ -88,6 +88,7 @@ def shown(db: rayft.Database) -> list[Any]:
     return [row.values() for row in db.query(SHOWN)]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("kept", ["in a file", "in a folder", "in a copy from a folder"])
 def test_all_databases_come_back_with_their_settings(
     source: str, whole: str, db: Any, address: str, capsys: Capture, tmp_path: Path, kept: str

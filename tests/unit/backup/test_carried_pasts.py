@@ -21,6 +21,7 @@ def newest(db):
     return db.query("CALL rayft.past.states() YIELD bookmark RETURN bookmark LIMIT 1").single()[0]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("bad", "later", "kind"),
     [

@@ -414,6 +414,7 @@ def test_all_is_saved_after_the_first_group_has_lost_a_change(site, other, tmp_p
 # --- A group is full ------------------------------------------------------------------------------
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("full", [0, 1])
 def test_a_full_group_gets_no_databases_and_can_be_emptied(site, full):
     site.move("one", full)

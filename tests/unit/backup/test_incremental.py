@@ -222,6 +222,7 @@ def test_a_wrong_clock_leaves_no_backup_without_its_blocks(
     assert holds(folder.back_up(graphs[0]), graphs[0])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("step", range(1, 5))
 def test_a_backup_amid_pruning(folder: Folder, graphs: list[Root], step: int) -> None:
     folder.back_up(graphs[0]).unlink()
@@ -269,6 +270,7 @@ def cut(path: Path) -> None:
     path.write_bytes(path.read_bytes()[:-1])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("harm", [flip, cut, Path.unlink])
 def test_a_harmed_pack_is_named_and_replaced(folder: Folder, graphs: list[Root], harm: Any) -> None:
     old = folder.back_up(graphs[0])

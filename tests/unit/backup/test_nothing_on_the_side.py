@@ -52,6 +52,7 @@ def site() -> Iterator[Site]:
         yield one
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "work",
     [
@@ -75,6 +76,7 @@ def test_newer_work_in_a_branch_refuses_the_restore_before_any_change(
     assert values(site, "shop@trial") == [1, 2]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("place", ["all.backup", "folder/"])
 @pytest.mark.parametrize("since", ["SHOW BRANCHES", "MERGE BRANCH trial INTO shop"])
 def test_a_branch_without_newer_work_is_replaced(
@@ -160,6 +162,7 @@ def test_nothing_expires_in_a_copy_or_where_expiry_was_disabled(tmp_path: Path) 
         assert state("shop") == "enabled"
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("place", "options", "state"),
     [

@@ -329,6 +329,7 @@ def test_a_place_that_is_away_too_long(world: World, monkeypatch: pytest.MonkeyP
     assert spans_text(read_chains(world.place), []).startswith("There is no archived log")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("graph_id", ["cd" * 16, "ab" * 16], ids=["empty", "restored"])
 @pytest.mark.parametrize("restarted", [False, True])
 def test_another_cluster_at_the_address(world: World, graph_id: str, restarted: bool) -> None:
@@ -495,6 +496,7 @@ def test_users_are_archived_without_their_hashes(world: World) -> None:
     assert world.restored(world.time)[1].node_count == 1
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("harm", ["flip", "empty", "delete", "reset"])
 def test_exactly_the_verified_moments_can_be_restored(
     world: World, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, harm: str

@@ -59,6 +59,7 @@ def check_enforced(site, declared):
     assert site.read("wiki", "bob") == ["own"]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("name", ["folder/", "file"])
 def test_a_backup(site, other, tmp_path, name):
     assert backup([f"{tmp_path}/{name}", site.flag, "--users"]) == 0
@@ -66,6 +67,7 @@ def test_a_backup(site, other, tmp_path, name):
     check_enforced(other, site.run(SHOW, "wiki"))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("way", ["dump", "export", "copy"])
 def test_statements(site, other, tmp_path, monkeypatch, way):
     script = tmp_path / "wiki.cypher"

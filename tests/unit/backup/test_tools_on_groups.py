@@ -100,6 +100,7 @@ def scheduled(site: Groups, folder: Path, day: Callable[[Any], None], *flags: st
         assert backup([str(folder), "--every=1d", site.flag, *flags]) == 0
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("name", ["folder/", "file"])
 def test_one_backup_has_all_groups_and_fits_into_one(
     site: Groups, other: Groups, tmp_path: Path, capsys: Capture, name: str
@@ -199,6 +200,7 @@ def test_a_database_that_a_recovery_has_forgotten_is_not_left_out(
     assert "group 2 has the database two" in capsys.readouterr().err
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("name", ["one", "one@trial"])
 def test_backups_of_one_database_are_one_series_across_moves(
     site: Groups, tmp_path: Path, name: str

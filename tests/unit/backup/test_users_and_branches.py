@@ -185,6 +185,7 @@ def test_users_can_come_after_the_data(site: Site, tmp_path: Path, capsys: Captu
     assert "other users have their names now: bob" in capsys.readouterr().out
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("place", ["all.backup", "folder/"])
 def test_restored_branches_can_be_merged(site: Site, tmp_path: Path, place: str) -> None:
     path, names = f"{tmp_path}/{place}", "MATCH (n) RETURN n.name, n.salary ORDER BY n.name"

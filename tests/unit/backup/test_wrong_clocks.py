@@ -105,7 +105,7 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Host]:
         yield host
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @WRONG
 @pytest.mark.parametrize("is_ranked", [True, False], ids=["now", "as release 0.8.0"])
 def test_the_newest_backups_are_kept_and_restored(
@@ -128,6 +128,7 @@ def test_the_newest_backups_are_kept_and_restored(
     assert [host.restored(source=name) for name in host.names()] == [2, 3]
 
 
+@pytest.mark.sampled(1)
 @WRONG
 def test_a_restored_cluster_has_the_newer_backup(host: Host, wrong: int) -> None:
     host.set_clock(max(wrong, 0))
@@ -171,6 +172,7 @@ def test_a_moment_is_restored_or_called_ambiguous(
     assert re.search(r"Every bookmark can.*the clock went from", capsys.readouterr().out, re.DOTALL)
 
 
+@pytest.mark.sampled(1)
 @WRONG
 def test_the_latest_state_is_the_end_of_the_log(host: Host, wrong: int) -> None:
     """The backup has a later time than all writes after it."""

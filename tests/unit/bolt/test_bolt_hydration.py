@@ -205,6 +205,7 @@ def _without_ambiguity(value: Any) -> Any:
     return value
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("dialect", DIALECTS)
 @given(parameters=PARAMETERS)
 def test_parameters_there_and_back(dialect: Dialect, parameters: dict[str, Any]) -> None:
@@ -337,6 +338,7 @@ STRUCTURES = st.recursive(
 )
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("dialect", DIALECTS)
 @given(value=STRUCTURES)
 @example(value=Structure(0x52, (1, 2, 3, "T", {}, 4, 5, 6)))  # element ids that are no strings

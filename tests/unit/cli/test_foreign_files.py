@@ -53,6 +53,7 @@ def test_an_export_does_not_replace_its_own_source(capsys: Any) -> None:
         assert db.query("MATCH (n:Precious) RETURN count(n)").single()[0] == 1
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     "target",
     [

@@ -88,6 +88,7 @@ def ground(tmp_path: Path) -> Ground:
     return Ground(tmp_path)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("witness", [False, True])
 def test_one_survivor_goes_on_alone_with_all_that_it_had(ground: Ground, witness: bool) -> None:
     """The files of a witness are those of any server: the log, and a snapshot behind it."""

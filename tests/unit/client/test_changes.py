@@ -27,6 +27,7 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Servers]:
         yield running
 
 
+@pytest.mark.sampled(1)
 def test_changes_for_a_program(cluster: Servers) -> None:
     with new_handle(cluster) as db:
         with pytest.raises(rayft.QueryError, match="txLogEnrichment"):

@@ -60,6 +60,7 @@ def test_a_script_stops_at_its_first_failure(db: rayft.Database) -> None:
     assert steps(db) == [1]
 
 
+@pytest.mark.sampled(1)
 def test_a_script_with_transactions(db: rayft.Database) -> None:
     script = """BEGIN; CREATE (:Step {n: 1}); ROLLBACK;
     BEGIN; CREATE (:Step {n: $n}) WITH 1 AS one UNWIND range(1, 3000) AS x RETURN x; COMMIT"""

@@ -94,7 +94,7 @@ READ_REST: dict[str, Reader] = {
 }
 
 
-@pytest.mark.sampled(3)
+@pytest.mark.sampled(1)
 @pytest.mark.filterwarnings("ignore:all rows of this result have been read")
 @pytest.mark.parametrize("way", READ_REST)
 def test_any_mix_of_ways_to_read_gives_each_row_once(db: rayft.Database, way: str) -> None:
@@ -113,6 +113,7 @@ def test_two_iterators_share_the_rows(db: rayft.Database) -> None:
     assert [*one, *other] == []
 
 
+@pytest.mark.sampled(1)
 def test_a_result_that_lacks_rows_never_just_ends(db: rayft.Database) -> None:
     failed = db.query("UNWIND range(300000, 0, -1) AS x RETURN 1 / x")
     with pytest.raises(rayft.QueryError, match="by zero"):

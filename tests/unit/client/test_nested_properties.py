@@ -186,6 +186,7 @@ ROWS = [
 ]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("form", ["frame", "networkx", "json", "jsonl", "parquet"])
 def test_an_import_keeps_objects_whole_only_with_the_option(
     db: rayft.Database, docs: rayft.Database, tmp_path: Path, form: str

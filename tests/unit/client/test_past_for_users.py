@@ -94,6 +94,7 @@ def test_the_handle_reads_and_branches_the_past(db: rayft.Database) -> None:
     assert shown[0] == {"pastRetention": 36 * 3_600}
 
 
+@pytest.mark.sampled(1)
 def test_every_place_takes_every_form_of_a_state(db):
     number = db.bookmark
     text, moment = overwrite(db)
@@ -170,6 +171,7 @@ def test_a_driver_finds_its_load_reviews_it_and_reverts_it(cluster, db):
 NEWEST = "CALL rayft.past.states() YIELD operation, metadata RETURN operation, metadata LIMIT 1"
 
 
+@pytest.mark.sampled(1)
 def test_a_handle_sends_its_metadata_with_every_kind_of_write(db):
     day = {"day": date(2027, 1, 5)}
     loader = db.with_metadata({"load": 1}).with_metadata(day)
@@ -197,6 +199,7 @@ def test_a_handle_sends_its_metadata_with_every_kind_of_write(db):
             db.with_metadata(wrong)
 
 
+@pytest.mark.sampled(1)
 def test_only_a_refresh_with_changes_names_its_revert(cluster, db, tmp_path, capsys):
     refresh = [str(tmp_path / "people.csv"), "-a", cluster.address(), "--refresh"]
     for name, has_changes in (("Ada", True), ("Ada", False), ("Bo", True)):
@@ -205,6 +208,7 @@ def test_only_a_refresh_with_changes_names_its_revert(cluster, db, tmp_path, cap
         assert ("takes this refresh back" in capsys.readouterr().err) == has_changes
 
 
+@pytest.mark.sampled(1)
 def test_an_import_names_itself_and_counts_as_one_client(cluster, db, tmp_path, capsys):
     (tmp_path / "people.csv").write_text("id,name\n1,Ada\n")
     assert import_files([str(tmp_path / "people.csv"), "-a", cluster.address()]) == 0

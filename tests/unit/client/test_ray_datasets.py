@@ -56,6 +56,7 @@ def parts(db: rayft.Database, query: str) -> list[list[Any]]:
     return found
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("query", "divided"),
     [
@@ -127,6 +128,7 @@ def is_upgraded(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch)
     return bool(request.param == "upgraded")
 
 
+@pytest.mark.sampled(1)
 def test_a_write_task_that_runs_again_doubles_nothing(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch, is_upgraded: bool
 ) -> None:

@@ -104,6 +104,7 @@ def test_a_refresh_without_changes_writes_nothing_where_no_past_is_kept(db):
     assert span["before"] == span["after"]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("way", ["import_nodes", "refresh_nodes"])
 def test_a_load_protects_the_rows_for_which_it_has_nothing_to_write(db, way):
     db.import_nodes([{"id": 0}], "Tag", key="id")

@@ -413,6 +413,7 @@ LOADS = {
 }
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("is_in_branch", [False, True])
 @pytest.mark.parametrize("load", LOADS)
 def test_the_constraint_of_a_key_stays_for_a_later_load(db, load, is_in_branch):
@@ -448,6 +449,7 @@ DUMP = (
 )
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("way", ["", " IN BRANCH undo"])
 def test_a_node_that_was_merged_again_gets_back_what_a_false_merge_took(db, way):
     refresh_people(db)

@@ -104,6 +104,7 @@ def test_transactions_that_have_met_retry_one_at_a_time(db, monkeypatch):
     assert len(attempts) == 12 + 11
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("way", ["block", "commit"])
 def test_those_who_wait_for_a_lock_leave_its_holder_what_it_needs(db, way):
     async def waiters(locked):

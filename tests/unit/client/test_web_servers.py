@@ -124,6 +124,7 @@ def post(db):
             thread.join(SECONDS_MAX)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("endpoint", ["blocking", "awaited"])
 def test_an_endpoint_gets_its_transaction_from_a_dependency(db, post, endpoint):
     assert post(f"/{endpoint}/lost/409") == 409

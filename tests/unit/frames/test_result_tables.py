@@ -97,6 +97,7 @@ CASES: list[tuple[str, pa.DataType, Any]] = [
 ]
 
 
+@pytest.mark.sampled(1)
 def test_each_value_has_its_type(db: rayft.Database) -> None:
     columns = ", ".join(f"{text} AS c{number}" for number, (text, *_) in enumerate(CASES))
     table = db.run(f"UNWIND range(0, 999) AS x RETURN {columns}").to_arrow()

@@ -157,6 +157,7 @@ def graph_of(values, labels):
     return graph
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("form", ["csv", "jsonl", "parquet", "graphml", "cypher"])
 @pytest.mark.parametrize("unusual", [None, *UNUSUAL])
 def test_graphs(tmp_path, form, unusual):
@@ -173,6 +174,7 @@ def test_graphs(tmp_path, form, unusual):
     assert snapshot.blocks == (0 if unusual else 8)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("form", ["csv", "jsonl", "parquet"])
 @pytest.mark.parametrize(("second", "kind"), [("y", "ENTITY"), ("y {.date, .texts, .no}", "MAP")])
 def test_whole_entities_and_maps_as_rows(tmp_path, form, second, kind):
@@ -186,6 +188,7 @@ def test_whole_entities_and_maps_as_rows(tmp_path, form, second, kind):
     assert written_rows(path, form, [typed], False) == written_rows(path, form, [plain], False)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("form", "raw"), [("csv", False), ("csv", True), ("jsonl", False), ("parquet", False)]
 )
@@ -205,6 +208,7 @@ def test_an_early_offset_keeps_its_seconds_in_all_rows(tmp_path, form, raw):
     assert set(re.findall(r"1970-01-01T[^\]]*\]", found)) == {text}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.filterwarnings("ignore:some text would be a formula")
 @pytest.mark.parametrize("form", ["csv", "jsonl", "parquet"])
 def test_an_import_restores_a_graph_that_was_written_in_blocks(tmp_path, form):

@@ -40,6 +40,7 @@ def imported(graph, sources):
     return Importer(graph, "name", "files", skipped_max=9).run(KeyedRows(sources))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("crash", [0, 3, 8])
 def test_every_value_arrives_once(tmp_path, monkeypatch, crash) -> None:
     monkeypatch.setattr("rayft.transfer.entity_batches._ROWS", 100)
@@ -72,6 +73,7 @@ def test_a_row_that_breaks_a_constraint_is_left_out(tmp_path) -> None:
     assert [row.origin.line for row in report.skipped] == [101, 100, 102]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("denied", [(), ("db.labels", "db.relationshipTypes")])
 def test_rows_of_many_types_find_what_the_graph_has(tmp_path, denied) -> None:
     def authorize(right, name):

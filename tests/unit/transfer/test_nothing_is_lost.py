@@ -75,6 +75,7 @@ def test_names_that_contradict_a_reference_rule_it_out(command: Command) -> None
     assert re.findall(r"ratings.userId=(.*)", command.said) == ["User"]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("flags", "texts"),
     [

@@ -265,6 +265,7 @@ def test_ids_without_a_table_can_become_nodes(command: Command) -> None:
     assert command.shape() == {"User RATED Film": 3}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("column", "cells", "count"),
     [

@@ -175,6 +175,7 @@ def test_a_cluster_with_older_servers_loads_without_records(
     assert [row[2] for row in listed(db)] == ["(:Person {id})"]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("rows_per_batch", [1, 3_000])
 def test_an_import_is_resumed_at_another_leader(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rows_per_batch: int

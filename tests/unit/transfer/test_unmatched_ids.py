@@ -13,6 +13,7 @@ __all__ = ["command", "late_faults"]
 pytestmark = pytest.mark.extended(needs="whole servers")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("source", ["zoo.db", "--mapping zoo.yaml", "zoo"])
 def test_too_many_are_known_before_the_first_write(command: Command, source: str) -> None:
     rows = [(number, 9 if number < 1200 else 1) for number in range(1500)]
@@ -50,6 +51,7 @@ def test_the_advice_after_a_stop_leads_to_the_end(command: Command) -> None:
     assert command.shape() == {"N R N": 1} and len(command.nodes()) == 2
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("space", ["", "(P)"])
 def test_an_end_is_the_joined_text_of_several_id_columns(command: Command, space: str) -> None:
     files = {

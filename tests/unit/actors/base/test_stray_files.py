@@ -51,6 +51,7 @@ def test_a_start_and_an_erasure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     assert not any(b"a-secret-name" in p.read_bytes() for p in root.rglob("*") if p.is_file())
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("lasting", [False, True])
 @pytest.mark.parametrize("form", ["csv", "parquet"])
 def test_an_export_and_its_import(

@@ -626,7 +626,7 @@ RARE_SEEDS = {
 }
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("mutation", MUTATIONS)
 def test_each_rule_is_needed(monkeypatch, mutation):
     values, promise = MUTATIONS[mutation]

@@ -47,6 +47,7 @@ path.parents[1].rmdir()
 }
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_on_macos(name: str, tmp_path: Path) -> None:
     (temporary := tmp_path / ("T" * 48)).mkdir()

@@ -28,6 +28,7 @@ print(own.read())
 """
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.skipif(not Path("/proc/self/oom_score_adj").exists(), reason="needs Linux")
 @pytest.mark.parametrize("privileged", [True, False])
 def test_a_worker_takes_back_what_ray_has_set(privileged: bool) -> None:

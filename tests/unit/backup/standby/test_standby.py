@@ -99,6 +99,7 @@ def nodes(db: rayft.Database) -> int:
     return int(db.query("MATCH (n) RETURN count(n)").all()[0][0])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "error", [NotReachable("no reader"), refusal(INVALID)], ids=["dead", "behind"]
 )

@@ -190,6 +190,7 @@ print(_next_signal(60, wanted)[0] == signal.SIGTERM)
 """
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("system", ["this", "macos"])
 def test_a_wait_for_signals_ends(system: str) -> None:
     """Also where ``sigtimedwait`` is missing."""

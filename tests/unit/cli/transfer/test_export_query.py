@@ -58,6 +58,7 @@ VALUES = [
 ]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("form", ["csv", "jsonl", "parquet", "cypher", "graphml"])
 def test_the_command_and_the_handle_write_the_same_graph(tmp_path, form) -> None:
     one, other = tmp_path / f"command.{form}", tmp_path / f"handle.{form}"

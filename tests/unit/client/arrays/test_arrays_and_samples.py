@@ -49,6 +49,7 @@ def subgraph(request, db, monkeypatch):
     return lambda **features: db.subgraph("P", "R", **features)
 
 
+@pytest.mark.sampled(1)
 def test_a_subgraph_and_the_way_back(db, subgraph):
     graph = subgraph(
         features={"name": None, "age": -1, "x": None, "rare": (0, 0)}, edge_features="w"

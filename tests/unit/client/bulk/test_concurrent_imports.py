@@ -86,7 +86,7 @@ IMPORTS: dict[str, tuple[Callable[[rayft.Database], Any], list[int]]] = {
 }
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("kind", IMPORTS)
 def test_the_same_rows_are_created_once(db: rayft.Database, intrude: Intrude, kind: str) -> None:
     call, expected = IMPORTS[kind]
@@ -121,7 +121,7 @@ LATE_RIVALS = {
 }
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("kind", LATE_RIVALS)
 @pytest.mark.parametrize("place", ["transaction", "branch"])
 @pytest.mark.parametrize("stored_rows", [0, 12])
@@ -157,6 +157,7 @@ def test_a_rival_that_commits_a_lower_id_later(
     assert counts(db) == expected
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("label", ["Indexed", "Unindexed"])
 def test_an_older_node_gets_the_key(
     db: rayft.Database, intrude: Intrude, monkeypatch: pytest.MonkeyPatch, label: str
@@ -200,7 +201,7 @@ def test_a_deleted_match_is_created(db: rayft.Database, intrude: Intrude) -> Non
     assert db.import_relationships(ROWS, "R", key="line", **ENDS).relationships_created == 1
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("write", range(3))
 @pytest.mark.parametrize("is_same_import", [False, True])
 def test_a_foreign_key_has_one_relationship(

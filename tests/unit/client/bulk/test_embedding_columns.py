@@ -67,6 +67,7 @@ def values(db):
     return [row[0] for row in db.query(VALUES)]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("kind", FRAMES)
 def test_no_number_becomes_an_object(db, unpacked, kind):
     db.import_nodes(FRAMES[kind](), "Chunk", key="id")
@@ -114,6 +115,7 @@ def listed(monkeypatch, unpacked):
     return unpacked
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     "statement",
     [

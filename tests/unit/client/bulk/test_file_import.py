@@ -50,6 +50,7 @@ def test_a_folder_is_imported_once(db: rayft.Database) -> None:
     assert re.search(r"neo4j.*5 nodes, 3 relationships.*bolt://127", db._repr_html_())
 
 
+@pytest.mark.sampled(1)
 def test_a_mapping_of_the_command(servers: Servers, db: rayft.Database) -> None:
     with pytest.raises(SystemExit, match="0"):
         main(["import", "club", "--save-mapping", "club.yaml", "-a", servers.address()])
@@ -57,6 +58,7 @@ def test_a_mapping_of_the_command(servers: Servers, db: rayft.Database) -> None:
     assert size(db) == [5, 3]
 
 
+@pytest.mark.sampled(1)
 def test_vectors_of_the_wrong_length_are_warned_of(
     servers: Servers, db: rayft.Database, capsys: Any, caplog: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -132,6 +134,7 @@ def test_flags_still_describe_a_file_of_neptune(db: rayft.Database) -> None:
     assert found == [["Place"], {"~id": 1, "~label": "airport"}]
 
 
+@pytest.mark.sampled(1)
 def test_an_open_question_names_the_arguments_that_answer_it(db: rayft.Database) -> None:
     Path("days.csv").write_text("id,day\n1,01/02/2024\n2,03/04/2024\n")
     with pytest.raises(rayft.FrameError, match="add dates='dmy'"):
@@ -146,6 +149,7 @@ def test_rows_that_are_left_out_cause_a_warning(db: rayft.Database) -> None:
         assert db.import_files("ages.csv", bad_tolerance=1).rows_skipped == 1
 
 
+@pytest.mark.sampled(1)
 def test_a_script_goes_on_after_its_correction(db: rayft.Database) -> None:
     start = "CREATE INDEX FOR (n:N) ON (n.i);\nCALL () { CREATE (:N) } IN TRANSACTIONS;\n"
     Path("a.cypher").write_text(f"{start}UNWIND [0] AS i CREATE (:N {{i: 1 / i}});")
@@ -156,6 +160,7 @@ def test_a_script_goes_on_after_its_correction(db: rayft.Database) -> None:
     assert size(db) == [2, 0]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("undoes", [False, True])
 def test_an_interrupted_import_goes_on_or_is_undone(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch, undoes: bool

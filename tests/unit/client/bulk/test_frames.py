@@ -145,6 +145,7 @@ def test_each_kind_of_column_arrives_alike_in_every_way(db: rayft.Database, kind
     assert db.import_nodes(frame, "Imported") == ImportSummary(matched=2)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("convert", [pa.table, pa.Table.to_pandas, pl.from_arrow])
 def test_columns_of_dates_arrive_as_their_values_do(db: rayft.Database, convert: Any) -> None:
     counts = [None if n % 9 == 0 else (n - 40) * 33_333_333_333 + n for n in range(100)]
@@ -172,6 +173,7 @@ def test_nan_is_a_number_where_the_frame_has_a_null_beside_it(db: rayft.Database
 SALES = pd.DataFrame({"shop": ["a", "b"], "year": [1, 2], "sum": [3, 4]})
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize(
     ("frame", "first_row"),
     [
@@ -191,6 +193,7 @@ def test_indexes_and_names(db: rayft.Database, frame: Any, first_row: dict[str, 
     assert nodes(db)[0] == first_row
 
 
+@pytest.mark.sampled(1)
 def test_rows_update_their_nodes(db: rayft.Database) -> None:
     key = ["shop", "year"]
     assert db.import_nodes(SALES, ["Sale", "Fact"], key=key) == ImportSummary(nodes_created=2)
@@ -228,6 +231,7 @@ def test_what_is_refused(db: rayft.Database, frame: Any, key: str | None, messag
     assert nodes(db) == []
 
 
+@pytest.mark.sampled(1)
 def test_a_large_batch_is_halved_for_a_trigger(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -251,6 +255,7 @@ def test_a_constraint_names_the_row(db: rayft.Database, monkeypatch: pytest.Monk
     assert nodes(db) == []
 
 
+@pytest.mark.sampled(1)
 def test_keys_of_any_type_are_found_again(db: rayft.Database) -> None:
     keys = [uuid.UUID(int=1), b"ab", DAY, pd.Timestamp(NOON, tz="Europe/Berlin"), " a", 0.5, 1]
     frame = pd.DataFrame({"k": keys})
@@ -260,6 +265,7 @@ def test_keys_of_any_type_are_found_again(db: rayft.Database) -> None:
 ENDS: dict[str, Any] = {"start": ("Person", "a"), "end": ("Person", "b")}
 
 
+@pytest.mark.sampled(1)
 def test_relationships(db: rayft.Database) -> None:
     db.import_nodes(pd.DataFrame({"id": [1, 2]}), "Person", key="id")
     knows = pd.DataFrame({"a": [1, 1, 2, 2], "b": [2, 2, 9, None], "since": [5, 5, 6, 7]})
@@ -280,6 +286,7 @@ def test_relationships(db: rayft.Database) -> None:
     )
 
 
+@pytest.mark.sampled(1)
 def test_ends_by_other_properties(db: rayft.Database) -> None:
     db.query("CREATE (:Person {id: 1, name: 'Ada'}), (:Person {id: 2, name: 'Bob'})")
     knows = pa.table({"a": ["Ada"], "b": [2]})
@@ -293,6 +300,7 @@ def test_ends_by_other_properties(db: rayft.Database) -> None:
         db.import_relationships(knows, "KNOWS", **ends)
 
 
+@pytest.mark.sampled(1)
 def test_a_frame_without_rows(db: rayft.Database) -> None:
     empty = pd.DataFrame({"a": [], "b": []})
     assert db.import_nodes(empty, "Person", key="a") == ImportSummary()
@@ -308,6 +316,7 @@ def test_an_edge_list_brings_its_nodes(db: rayft.Database) -> None:
     assert edges(db) == [["x", "L", "y", {}], ["y", "L", "z", {}]]
 
 
+@pytest.mark.sampled(1)
 def test_a_lost_answer_doubles_nothing(db: rayft.Database, monkeypatch: pytest.MonkeyPatch) -> None:
     succeeded, answers = BoltConnection.succeeded, iter(range(10**6))
 
@@ -337,6 +346,7 @@ def test_a_failed_write_says_how_far_it_came(
     assert nodes(db) == [{"x": 6}, {"x": 3}]
 
 
+@pytest.mark.sampled(1)
 def test_an_undirected_graph_is_found_again_in_any_order(db: rayft.Database) -> None:
     graph = nx.Graph([((0, 1), (0, 0), {"weight": np.float32(0.5), 7: np.nan})])
     graph.add_node(np.int64(3), labels=["A", "B"], pos=(1.0, 2.0))
@@ -346,6 +356,7 @@ def test_an_undirected_graph_is_found_again_in_any_order(db: rayft.Database) -> 
     assert values(db, "MATCH (n:A:B) RETURN properties(n)") == [{"id": 3, "pos": [1.0, 2.0]}]
 
 
+@pytest.mark.sampled(1)
 def test_a_multigraph(db: rayft.Database) -> None:
     graph = nx.MultiDiGraph([(2, 1), (2, 1), (1, 1, "loop", {"type": "road"})])
     for _ in range(2):

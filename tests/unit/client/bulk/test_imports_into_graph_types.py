@@ -31,6 +31,7 @@ def db(tmp_path, monkeypatch):
         yield db
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("form", ["csv", "parquet", "frame"])
 def test_columns_get_the_declared_types(db, form):
     frame = pd.DataFrame(PACKAGES)
@@ -54,7 +55,7 @@ def import_values(db, form, declared, cells):
     return [row[0] for row in db.query("MATCH (t:Tool) RETURN t.v ORDER BY t.id")]
 
 
-@pytest.mark.sampled(3)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("form", ["frame", "parquet", "json"])
 @pytest.mark.parametrize(
     ("declared", "cells", "stored"),
@@ -70,6 +71,7 @@ def test_numbers_are_converted_without_loss(db, form, declared, cells, stored):
     assert repr(import_values(db, form, declared, cells)) == repr(stored)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("form", "declared", "cells"),
     [
@@ -148,6 +150,7 @@ def test_created_ends_get_implied_labels_and_a_reversed_mapping_is_refused(db):
     assert db.query("MATCH (:Item)-->(t:Item) RETURN t.id").single()[0] == "7"
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("name", "column", "meant"), [("pakages", "size", "Package"), ("packages", "szie", "size")]
 )

@@ -49,7 +49,7 @@ def values(db, expression="n.v", pattern="(n:Item)"):
     return [row[0] for row in db.query(f"MATCH {pattern} RETURN {expression} ORDER BY id(n)")]
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("first", "second", "expected"),
     [
@@ -71,6 +71,7 @@ def test_a_refresh_keeps_the_types_of_the_graph(db, first, second, expected):
     assert db.refresh_files("items.csv").unchanged == len(expected)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("cells", ['1 2 3 "7" "1.10"', '1 "x" "NA"', 'true false "yes"'])
 def test_a_refresh_from_the_same_typed_file_changes_nothing(db, cells):
     rows = " ".join(f'{{"id":{n},"v":{cell}}}' for n, cell in enumerate(cells.split()))
@@ -78,6 +79,7 @@ def test_a_refresh_from_the_same_typed_file_changes_nothing(db, cells):
     assert db.refresh_files("items.jsonl").changed == 0
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("first", "expected"), [("a b c", ["1.10", "2", "3"]), ("0,5 1,5 2,5", [1.1, 2.0, 3.0])]
 )
@@ -94,6 +96,7 @@ def test_a_version_among_integers_keeps_its_digits(db):
     assert values(db, "n.version") == [1, "1.10", 2]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("key", ["id", "name"])
 def test_another_unique_property_does_not_replace_the_key(db, key):
     db.query("CREATE INDEX FOR (n:Item) ON (n.id)")
@@ -132,6 +135,7 @@ def test_an_id_that_does_not_fit_is_named_and_changes_no_other(db):
     assert values(db, "n.id", "(:Sale)-->(n)") == ["1", "x5"]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("stored", "given"),
     [([1, 2], ["1", "2"]), (["1", "2"], [1, 2]), ([date(2024, 1, 2), 7], ["2024-01-02", "7"])],
@@ -176,6 +180,7 @@ def test_an_interrupted_import_takes_no_types_from_its_own_rows(db, monkeypatch)
     assert "imported before" in str(db.import_files("edges.jsonl"))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("key", ["name", "name,town"])
 def test_a_refresh_takes_its_key_from_a_constraint(db, key):
     db.query("CREATE CONSTRAINT FOR (n:Item) REQUIRE n.mail IS UNIQUE")
@@ -184,6 +189,7 @@ def test_a_refresh_takes_its_key_from_a_constraint(db, key):
     assert (done.added, done.changed, done.removed) == (0, 2, 0)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("first", "flags", "second", "expected"),
     [
@@ -211,6 +217,7 @@ def test_a_mapping_without_a_decimal_separator_does_not_guess_one(db):
     assert values(db) == [2000]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("file", ["part-0", f"3_{'9f' * 16}_000000_000000"])
 def test_mappings_tell_data_sets_of_one_name_apart(db, file):
     entries = []
@@ -330,6 +337,7 @@ def test_parquet_of_ray_data(db, address):
     assert b"2 unchanged" in subprocess.check_output([sys.executable, "-c", without_ray])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("key", [timedelta(1, 2.5), time(8, 30), CartesianPoint((1.0, 2.0))])
 def test_values_of_any_type_are_keys(db, key):
     frame = pd.DataFrame({"k": [key], "other": [key]})

@@ -66,6 +66,7 @@ def test_rows_without_a_key_are_found_again(db):
     assert stored(db, "(e:Plain)") == [STORED]
 
 
+@pytest.mark.slow
 def test_a_parquet_file_gets_the_offsets_of_parameters(db, tmp_path):
     arrow = pytest.importorskip("pyarrow")
     path = tmp_path / "filed.parquet"

@@ -80,6 +80,7 @@ def test_print_waits_for_no_server(db: rayft.Database, monkeypatch: pytest.Monke
         assert len(result.all()) == 9_000
 
 
+@pytest.mark.sampled(1)
 def test_a_large_result_is_cut(db: rayft.Database) -> None:
     result = db.query("UNWIND range(1, 400) AS x CREATE (n {x: range(1, 900)}) RETURN n")
     assert len(str(result)) < 7_000 and "the first 25 of 400 rows" in str(result)

@@ -493,6 +493,7 @@ def test_only_a_signed_position_is_followed(admin, reader) -> None:
         assert answer.position is None and not answer.commits
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("rows", [1, 300])
 def test_commits_lack_what_their_transaction_has_overwritten(admin, reader, rows: int) -> None:
     each = f"UNWIND range(1, {rows}) AS i"

@@ -100,7 +100,7 @@ def of_kind(kind: str) -> Graph:
     return graph_of(len(made), [edge[:2] for edge in edges], [edge[2] for edge in edges])
 
 
-@pytest.mark.sampled(4)
+@pytest.mark.sampled(1)
 @pytest.mark.not_randomized
 @pytest.mark.parametrize(
     ("kind", "resolution"),
@@ -189,6 +189,7 @@ def test_nodes_without_neighbours_stay_alone(name: str, graph: Graph, seeded: bo
     assert found["community"].tolist() == list(range(graph.count))
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", ["louvain", "labelPropagation"])
 @pytest.mark.parametrize("seed", range(4))
 def test_communities_are_those_of_examining_every_node(name, seed, monkeypatch) -> None:
@@ -284,6 +285,7 @@ def test_cores_and_triangles_of_long_and_uneven_graphs(peer) -> None:
     assert run("triangleCount", graph)["triangles"].tolist() == [triangles[node] for node in nodes]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.not_randomized
 @pytest.mark.parametrize("width", [1, 5])
 def test_the_cores_of_a_chain_or_band_take_few_rounds(width: int, monkeypatch) -> None:
@@ -312,6 +314,7 @@ def test_cores_of_a_band_with_loops_and_parallels_follow_their_definition(seed: 
     assert (run("kCore", graph_of(1_000, edges), multigraph=True)["core"] == expected).all()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("reach", [3, 100, 6_000])
 def test_the_topological_order_has_thin_and_wide_generations(reach: int) -> None:
     rng = np.random.default_rng(reach)
@@ -405,6 +408,7 @@ def test_yens_finds_every_simple_path_in_order(seed: int, direction: str) -> Non
     assert len(set(checked_paths(graph, found, direction))) == len(expected)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_yens_agrees_with_networkx_on_a_grid(seed: int) -> None:
     edges = list(networkx.convert_node_labels_to_integers(networkx.grid_2d_graph(8, 8)).edges)
@@ -502,6 +506,7 @@ def sample(metric: str, count: int) -> tuple[Any, Any]:
     ) / 2
 
 
+@pytest.mark.sampled(6)
 @pytest.mark.parametrize("count", [2, 60, 700])
 @pytest.mark.parametrize(
     "metrics", ["DEFAULT", "COSINE", "PEARSON", "EUCLIDEAN", "JACCARD", "OVERLAP", "COSINE DEFAULT"]

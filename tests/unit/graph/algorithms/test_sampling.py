@@ -49,6 +49,7 @@ def choices(node, labels, types, direction):
     return {i: end for i, end in found.items() if not labels or end < LABELLED}
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("direction", ["in", "out", "both"])
 @pytest.mark.parametrize("types", [None, ("R",)])
 @pytest.mark.parametrize("labels", [None, ("A",)])

@@ -52,6 +52,7 @@ def test_aggregates_share_a_property(people: Graph) -> None:
     assert people.run(text) == [(min(ages), max(ages), sum(ages), len(ages))]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("test", ["STARTS WITH 'a'", "ENDS WITH 'b'", "CONTAINS 'l'"])
 def test_strings_that_repeat_are_tested_alike(people: Graph, test: str) -> None:
     many = people.column(f"MATCH (n:P) RETURN n.name {test}")

@@ -61,7 +61,7 @@ def test_a_failure_in_a_late_clause_is_reported() -> None:
         Graph(_UNIQUE).run(_merges(60) + " SET n0.x = 1 / (n59.id - 59)")
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
@@ -88,6 +88,7 @@ def test_long_reads(text: str, expected: list[tuple[Any, ...]]) -> None:
     assert Graph(_UNIQUE, _merges(5)).run(text) == expected
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("nodes", [20, 90])
 @pytest.mark.parametrize("mode", ["EXPLAIN", "PROFILE"])
 def test_the_plan_can_be_sent_and_has_every_clause(mode: str, nodes: int) -> None:
@@ -188,6 +189,7 @@ def test_create_clauses_have_no_limit():
     assert graph.value("MATCH (n) RETURN count(*)") == QUERY_STEPS_MAX + 1
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("question", "expected"),
     [
@@ -246,6 +248,7 @@ def test_the_work_for_a_clause_does_not_grow_with_the_statement(clause, patterns
     assert max(patterns) <= planner._SCOPE_MAX + 1
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("clause", _LONG.values(), ids=_LONG)
 def test_planning_obeys_the_timeout(clause, patterns):
     graph = Graph()

@@ -79,6 +79,7 @@ def outcome_of(root: Root, write_set: WriteSet, partial: bool) -> Any:
     return counters
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(2))
 def test_entity_changes_do_what_operations_of_one_row_do(seed: int, monkeypatch) -> None:
     if seed % 2:

@@ -25,6 +25,7 @@ def _tables(schema: Schema) -> list[Any]:
     ]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("few", [1, 6])
 def test_indexes_and_constraints_come_and_go(monkeypatch: pytest.MonkeyPatch, few: int) -> None:
     monkeypatch.setattr("rayft.graph.storage.schema._FEW_RULES", few)

@@ -65,6 +65,7 @@ def contents(root: Root) -> list[Any]:
     return [(sorted(n.labels), n.properties) for n in nodes] + [k.properties for k in links]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("statement", STATEMENTS)
 def test_writes_that_pass_leave_the_outcome_as_it_was(statement: str) -> None:
     rng, text = Random(statement), "UNWIND $rows AS r " + statement

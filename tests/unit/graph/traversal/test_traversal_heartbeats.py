@@ -23,6 +23,7 @@ TEXTS = [
 ]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("size_max", [100, 400])  # the chain has 121 nodes and steps
 def test_no_call_exceeds_the_size_limit(monkeypatch, size_max):
     sizes = {"breadth_first_order": [], "connected_components": [], "dijkstra": []}

@@ -114,6 +114,7 @@ def test_nodes_keep_their_numbers_whenever_they_move_to_a_table(bound):
         assert numbers.find(np.array([100, *expected])).tolist() == [*range(-1, len(expected))]
 
 
+@pytest.mark.sampled(2)
 def test_breadth_first_search_has_the_order_and_the_paths_of_a_queue(cases):
     for rng, network, steps in cases:
         for count, depth_max in (1, None), (1, 2), (3, None), (30, 1), (2, 0):
@@ -129,6 +130,7 @@ def test_breadth_first_search_has_the_order_and_the_paths_of_a_queue(cases):
             assert part.relationships.tolist() == [id for node in inner for id in steps[node]]
 
 
+@pytest.mark.sampled(2)
 def test_a_search_from_both_ends_finds_a_shortest_path(cases):
     for rng, network, steps in cases:
         length_max = rng.choice([None, None, 3])
@@ -144,6 +146,7 @@ def test_a_search_from_both_ends_finds_a_shortest_path(cases):
                 assert len(path.relationships) == len(expected) and cost_of(path, steps) >= 0
 
 
+@pytest.mark.sampled(2)
 def test_a_search_back_from_candidates_finds_those_at_which_a_walk_ends(cases):
     for rng, network, steps in cases:
         for minimum, maximum in (0, None), (1, None), (0, 0), (1, 0), (1, 1), (0, 2), (1, 3):
@@ -180,6 +183,7 @@ def test_a_search_that_has_reached_its_length_limit_does_not_copy_the_graph(monk
     assert PairSearch(network, network.reversed(), 6).path(source, target) is None
 
 
+@pytest.mark.sampled(2)
 def test_cheapest_paths_cost_what_networkx_says(cases):
     for rng, network, steps in cases:
         peer = nx.empty_graph(steps, nx.MultiDiGraph)

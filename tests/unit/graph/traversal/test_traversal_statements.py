@@ -122,6 +122,7 @@ def test_a_method_changes_no_answer():
                 assert ask(graph, texts) == expected, name
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.not_randomized
 def test_apoc_searches_as_it_would_list(method):
     rng = Random(1)
@@ -148,6 +149,7 @@ def test_apoc_searches_as_it_would_list(method):
         assert plain(graph.run(text, **given)) == expected, given
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "write",
     [
@@ -236,6 +238,7 @@ def test_a_cached_subgraph_follows_the_values_that_a_rule_tests(of_nodes):
             assert layout("ann") is layout("ann") is not layout("ben")
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("weight", ["'heavy'", "-1"])
 def test_only_a_step_that_a_search_takes_can_make_it_fail(method, weight):
     write = [f"MATCH (:N {{i: 10}})-[r]->() SET r.w = {weight}"]
@@ -271,6 +274,7 @@ def test_apoc_needs_no_cost_for_a_step_back():
     assert ask(chain(12), [text], before=["MATCH (n {i: 3}) CREATE (n)-[:R]->(a)"]) == [[[12]]]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.not_randomized
 @pytest.mark.parametrize("name", ["python", "arrays", "python in a subgraph"])
 def test_a_search_ends_at_its_deadline(name):

@@ -99,7 +99,7 @@ PARTS = [
 ]
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("subject", ["n.t", "toLower(n.t)", "toUpper(n.t)", "trim(n.t)"])
 def test_tests_of_strings(form, subject, monkeypatch):

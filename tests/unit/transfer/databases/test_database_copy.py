@@ -205,6 +205,7 @@ def test_swapped_addresses(source: Database, target: Database, run: Run) -> None
     assert source.contents() == [[], []]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("form", ["jsonl", "csv", "graphml", "cypher"])
 def test_an_export_keeps_local_times(
     source: Database, target: Database, run: Run, tmp_path: Path, form: str

@@ -492,6 +492,7 @@ def test_a_shared_key_column_is_a_property_until_all_its_foreign_keys_are_whole(
             assert dump(db) == fresh_import(source.address), change
 
 
+@pytest.mark.slow
 def test_extracted_nodes_and_inheriting_tables_are_followed(db, source):
     source.run(
         "CREATE TABLE sales (id int PRIMARY KEY, shop_id int, shop_name text);"

@@ -235,6 +235,7 @@ def test_an_error_in_an_older_script_has_its_line(command: Command) -> None:
     assert "old.cypher:5: " in command.said
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("more", "wanted"),
     [

@@ -168,6 +168,7 @@ def test_the_notes_lead_to_the_graph(command: Command, document: Any, expected: 
     assert Path("m.yaml").read_text() == saved
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("document", "expected"), DOCUMENTS.values(), ids=DOCUMENTS)
 def test_so_do_the_first_answers_at_a_terminal(
     command: Command, monkeypatch: pytest.MonkeyPatch, document: Any, expected: list[str]
@@ -187,6 +188,7 @@ def test_without_an_answer_the_lists_stay_properties(command: Command, document:
     assert any(type(value) is list for node in command.nodes() for value in node.values())
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("flag", "count"), [("--column objects.urls=:IGNORE", 0), ("--unnest objects.urls", 4)]
 )

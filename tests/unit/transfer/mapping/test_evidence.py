@@ -36,7 +36,7 @@ PEOPLE = table(12, id=int, name="Person {}x".format)
 CODES = [a + b for a in "ACDGIU" for b in "AELNRSTZ"]
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("name", "text"),
     [
@@ -57,6 +57,7 @@ def test_a_table_with_its_own_ids_is_not_linked(command: Command, name: str, tex
     assert any("Sale" in link.split()[::2] for link in links(command, {}, flag) - found)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("name", "text"),
     [
@@ -79,7 +80,7 @@ def test_the_answer_no_keeps_the_rows_as_nodes(command: Command) -> None:
     assert len(command.nodes("WebSale")) == 9 and "not linked" not in command.said
 
 
-@pytest.mark.sampled(7)
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("other", "keys", "column", "cells", "is_linked"),
     [
@@ -166,6 +167,7 @@ OFFERS = {
 }
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("tables", "offers"), OFFERS.values(), ids=OFFERS)
 def test_the_links_that_the_values_allow_are_offered_and_can_be_pasted(
     command: Command, tables: dict[str, str], offers: list[str]
@@ -215,6 +217,7 @@ def test_a_copy_of_some_columns_is_not_linked(command: Command) -> None:
     assert not links(command, tables)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("has_ends", [False, True], ids=["nodes", "relationships"])
 def test_a_refresh_keeps_a_doubtful_link_of_the_graph_up_to_date(
     command: Command, has_ends: bool

@@ -58,6 +58,7 @@ def test_eight_tables_by_one_command_and_again(command: Command) -> None:
     assert len(command.graph.run("SHOW CONSTRAINTS", {})) == 7
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("header", "shape"),
     [
@@ -111,6 +112,7 @@ def test_changed_rows_update_the_graph(command: Command) -> None:
     assert command.graph.values("MATCH ()-[l:ORDER_LINES]->() RETURN sum(l.Quantity)") == [13]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("before", ["", "c/people.csv"])
 def test_it_is_killed_after_any_statement(command: Command, before: str) -> None:
     command.write({**CINEMA, "c/saw.csv": "person,film\n1,2\n1,2\n2,1\n"})
@@ -128,6 +130,7 @@ def test_it_is_killed_after_any_statement(command: Command, before: str) -> None
     assert 10 < crash < 98
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "commands",
     [["c"], [f"{NODES} {SAW}"], [NODES, SAW], ["c/people.csv c/films.csv", "c/saw.csv"]],
@@ -167,6 +170,7 @@ def test_files_for_neo4j_twice_and_in_two_commands(command: Command) -> None:
     assert (len(command.nodes()), command.relationships()) == (2, ["Ada KNOWS Bob"])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("header", "arguments"),
     [

@@ -23,6 +23,7 @@ def write_films(command: Command, second: str, referring: str, prefix: str = "")
     )
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("second", "referring", "prefix"),
     [
@@ -44,6 +45,7 @@ def test_a_column_refers_to_the_id_that_it_names(
     assert sum(second in film for film in command.nodes("Film")) == 4
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "commands",
     [

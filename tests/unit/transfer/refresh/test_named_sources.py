@@ -91,6 +91,7 @@ def test_days_have_their_own_equal_rows(db: rayft.Database) -> None:
     assert (ids(db), count(db)) == ([1, 2], 2)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("answer", "left", "payments"), [("take", [1], 1), ("leave", [1, 2], 2)])
 def test_a_new_source_asks_about_earlier_loads(
     db: rayft.Database, answer: str, left: list[int], payments: int
@@ -108,6 +109,7 @@ def test_a_new_source_asks_about_earlier_loads(
     assert ids(db) == left
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("answer", ["", "take"])
 def test_a_refresh_that_forgets_its_source_asks(db: rayft.Database, answer: Any) -> None:
     db.import_nodes(people(1, 2), "Person", key="id", part="a")
@@ -232,6 +234,7 @@ def test_a_merge_keeps_keys_of_any_type_and_needs_one(db: rayft.Database) -> Non
         db.refresh_nodes(rows, "Day", key=["day", "shop"])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("few", [0, 1000])
 def test_both_ways_find_kept_keys(db: rayft.Database, monkeypatch: Any, few: int) -> None:
     monkeypatch.setattr(existing, "_SOUGHT_KEYS_MAX", few)
@@ -322,6 +325,7 @@ def test_a_refresh_asks_although_all_people_were_merged(
     assert values(db, "MATCH ()-[r]->() RETURN coalesce(r.year, r.district)") == [1990, 2000, 2004]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("federal", "state", "by_hand"),
     [
@@ -342,7 +346,7 @@ def test_a_refresh_asks_before_it_deletes_a_wholly_merged_register(
         db.refresh_nodes([{federal[1]: 2}], federal[0], key=federal[1], max_removed=1)
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "application",
     [
@@ -406,6 +410,7 @@ def test_one_source_with_scores_gaps_and_labels_raises_no_question(db: rayft.Dat
     assert refresh(db, rows[:2]).removed == 3
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("answer", "left"), [("take", 0), ("leave", 1)])
 def test_a_departing_row_asks_about_a_type_that_both_tables_have(
     db: rayft.Database, answer: Any, left: int
@@ -474,6 +479,7 @@ def before_statement(monkeypatch: pytest.MonkeyPatch, word: str, other: Any) -> 
     monkeypatch.setattr(JobHandle, "run", interleaved)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("method", ["import_nodes", "refresh_nodes"])
 def test_sources_that_join_a_node_at_once_all_list_it(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch, method: str

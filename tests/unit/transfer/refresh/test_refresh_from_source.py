@@ -71,6 +71,7 @@ def numbered(count: int) -> list[dict[str, Any]]:
     return [{"id": number} for number in range(count)]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("key", [None, "k"])
 def test_random_days_end_as_a_first_import(
     db: rayft.Database, key: str | None, monkeypatch: pytest.MonkeyPatch
@@ -138,6 +139,7 @@ def test_parallel_relationships_keep_their_own_scores(db: rayft.Database) -> Non
     assert db.refresh_nodes([{"id": 1}, {"id": 5}], "A", key="id").detached == 3
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("frame", "options", "message"),
     [
@@ -255,6 +257,7 @@ DAYS: dict[str, tuple[dict[str, str], dict[str, str], dict[str, Any], tuple[int,
 }
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("case", DAYS)
 def test_files_end_as_a_first_import(db: rayft.Database, case: str) -> None:
     first, second, options, expected = DAYS[case]
@@ -266,6 +269,7 @@ def test_files_end_as_a_first_import(db: rayft.Database, case: str) -> None:
     assert counts(asyncio.run(db.arefresh_files(".", **options)))[:3] == (0, 0, 0)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("fails", [False, True])
 def test_a_refresh_survives_a_lost_answer_to_any_write(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch, fails: bool

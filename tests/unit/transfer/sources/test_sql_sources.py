@@ -374,6 +374,7 @@ def test_values_of_postgresql_are_exact_or_noted(db, source):
     check_values(db, source, COMMON_VALUES + POSTGRESQL_VALUES)
 
 
+@pytest.mark.slow
 @only_postgresql
 def test_nested_values_and_decimals_as_text(db, source):
     db.query("ALTER DATABASE neo4j SET OPTION nestedProperties true")

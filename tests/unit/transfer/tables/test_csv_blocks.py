@@ -119,6 +119,7 @@ def written(number: int) -> str:
     return f"{number}{('', chr(0), 'ü', ' of fifteen', ' of many characters')[number % 5]}"
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("memory_bytes", [2**20, 2**30])
 def test_ids_are_found_again(monkeypatch: pytest.MonkeyPatch, memory_bytes: int) -> None:
     monkeypatch.setattr(id_table, "machine_bytes", lambda: memory_bytes)

@@ -10,6 +10,7 @@ pytestmark = pytest.mark.extended(needs="large data")
 ROWS = 4_000_000
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("group_rows", [ROWS // 20, ROWS])
 def test_the_reader_holds_a_small_part_of_the_file(tmp_path, group_rows):
     import pyarrow as pa

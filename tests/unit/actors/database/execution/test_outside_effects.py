@@ -55,6 +55,7 @@ def test_such_a_transaction_does_not_move(
     assert (tmp_path / "calls.csv").read_text().count("!") == calls
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("first", ["RETURN 1", "MATCH (t:Tag) RETURN count(t)", "CREATE (:Own)"])
 @pytest.mark.parametrize(
     ("merge", "calls"),

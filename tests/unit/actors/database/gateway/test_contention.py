@@ -53,6 +53,7 @@ def wait_until_blocked(driver: neo4j.Driver, query: str) -> None:
             assert time.monotonic() < deadline, rows
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("ending", ["", " RETURN c.x AS x"])
 def test_many_clients_increment_one_counter(driver: neo4j.Driver, ending: str) -> None:
     driver.execute_query("CREATE (:Counter {x: 0})")
@@ -122,6 +123,7 @@ def test_two_open_transactions_attach_nodes_to_one_hub(driver: neo4j.Driver) -> 
     assert driver.execute_query("MATCH (:Hub)<-[:OF]-(s) RETURN count(s)").records[0][0] == 2
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("mine", "theirs", "counts"),
     [

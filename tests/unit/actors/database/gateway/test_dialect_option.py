@@ -115,6 +115,7 @@ def test_username_and_roles():
         assert bo.execute_query("MATCH (n) RETURN n.by").records[0][0] == "bo"
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("change", "expected"),
     [

@@ -137,6 +137,7 @@ def test_all_servers_have_it_also_after_a_start() -> None:
         assert entries(server) == ["g"] and digest(server.view()) == expected
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("fault", ["error", "death"])
 def test_nothing_is_left_of_a_failed_one(monkeypatch: pytest.MonkeyPatch, fault: str) -> None:
     cluster = loaded()
@@ -159,6 +160,7 @@ def test_nothing_is_left_of_a_failed_one(monkeypatch: pytest.MonkeyPatch, fault:
     assert entries(cluster.leader()) == ["g"]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("text", "parts", "status", "message"),
     [
@@ -289,6 +291,7 @@ def test_many_small_types_are_not_sampled(
     session.run("CALL gds.graph.project('g', 'P', $types)", types=types).consume()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("text", "what"),
     [

@@ -135,6 +135,7 @@ def _others(cluster, server):
     return {f"server {other}" for other in cluster.servers if other != server.id}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("role", ["leader", "follower"])
 def test_each_server_runs_a_third_of_the_morsels(cluster, role):
     server = getattr(cluster, role)()
@@ -176,6 +177,7 @@ def test_a_later_statement_keeps_its_state_though_no_other_server_has_it(cluster
     assert rows_of(reply) == [[0, TOTAL]]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("fault", ["cut", "restart"])
 def test_the_morsels_of_a_lost_server_run_elsewhere(cluster, fault):
     leader, lost = cluster.leader(), cluster.follower()
@@ -194,6 +196,7 @@ def test_the_morsels_of_a_lost_server_run_elsewhere(cluster, fault):
     assert fault == "restart" or morsels[f"server {lost.id}"] < morsels["here"] / 4
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_notes_may_be_lost_and_doubled(cluster, monkeypatch, seed):
     random, deliver = Random(seed), relay.Relay.deliver
@@ -272,6 +275,7 @@ def test_the_morsels_of_a_reader_that_dies_run_elsewhere(monkeypatch):
     assert rows == [[0, TOTAL]] and 0 < morsels["server 1 reader 1"] < 6
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("read_only", [True, False])
 def test_a_long_read_in_a_reader_is_shared_by_the_readers_of_its_server(
     monkeypatch, always_long, read_only
@@ -306,6 +310,7 @@ def test_a_transaction_in_write_mode_is_divided_until_it_writes(cluster):
     assert counts == [each.morsel_count for each in helpers]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("cores", "free_mib", "started"), [(2, 9_000, 0), (8, 9_000, 5), (64, 1_200, 3)]
 )

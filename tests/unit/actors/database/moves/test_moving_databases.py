@@ -257,6 +257,7 @@ def test_an_open_read_ends_on_its_state_and_an_open_write_is_retried(cluster):
     assert cluster.run(VALUES, name) == [[1]]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("suffix", "ending", "error"),
     [
@@ -302,6 +303,7 @@ def test_changes_of_a_frozen_database_are_not_lost(cluster):
     assert (cluster.run(VALUES, "renamed@old"), cluster.run(VALUES, "renamed@new")) == ([[1]], [])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("reason", ["cancelled", "wait for too long"])
 def test_a_move_that_cannot_finish_gives_the_writes_back(cluster, monkeypatch, reason):
     name = cluster.create()

@@ -157,6 +157,7 @@ def test_one_read_index_serves_the_reads_that_wait_on_a_follower() -> None:
     assert reader.told.count(messages.encode(messages.IndexWanted(1))) == 1
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("has_shared_log", [True, False])
 def test_reads_are_linearizable_under_writes_and_checkpoints(has_shared_log: bool) -> None:
     cluster, leader = filled(3, has_shared_log=has_shared_log)
@@ -344,6 +345,7 @@ def test_a_write_without_a_keyword_is_seldom_offered_and_is_done_once() -> None:
 # --- Transactions that go on at the leader --------------------------------------------------------
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seconds", [0.0, 2.0], ids=["at once", "later"])
 @pytest.mark.parametrize("home", [ReaderCluster.leader, follower_of], ids=["leader", "follower"])
 def test_a_transaction_writes_on_the_snapshot_that_it_has_read(home: Any, seconds: float) -> None:
@@ -377,6 +379,7 @@ def test_an_overtaken_transaction_goes_on_if_what_a_reader_has_told_it_holds(
         assert code_of(transaction.run, RAISE) == codes.OUTDATED
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("read", "is_true"), [(SEVEN, True), (COUNT, False)])
 def test_a_new_leader_takes_a_transaction_if_its_rows_are_the_same(
     read: str, is_true: bool
@@ -675,6 +678,7 @@ def test_a_silent_reader_is_replaced(monkeypatch: pytest.MonkeyPatch) -> None:
     assert in_reader(cluster, server, COUNT) == [[300]]
 
 
+@pytest.mark.sampled(1)
 @MODES
 def test_the_readers_of_a_deposed_leader_show_nothing_stale(mode: dict[str, Any]) -> None:
     cluster, old = filled(3)
@@ -886,6 +890,7 @@ def test_a_first_read_does_not_go_on_in_the_database_that_replaces_its_own() -> 
     assert code_of(pending.result) == codes.DATABASE_UNAVAILABLE
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("leads", [False, True])
 @pytest.mark.parametrize("is_written", [False, True])
 def test_a_local_transaction_searches_without_a_majority(leads: bool, is_written: bool) -> None:
@@ -927,6 +932,7 @@ def die(cluster: ReaderCluster, server: Server) -> None:
         router.lose(router.view.servers[server.id].introduction)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.usefixtures("every_read_is_long")
 @pytest.mark.parametrize("readers", [0, 4])
 def test_one_death_under_a_read_in_both_modes_counts_once(readers: int) -> None:

@@ -94,6 +94,7 @@ def test_the_newest_snapshot_steps_aside_for_a_majority_that_has_gone_on(
     assert [cluster.servers[one].view().node_count for one in (1, 2)] == [writes + 2] * 2
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("older", "newest"), [([1, 2], 3), ([1, 3], 2)])
 def test_a_witness_counts_on_either_side_of_a_fork(older, newest):
     cluster = two_and_a_witness()
@@ -116,6 +117,7 @@ def test_two_of_five_step_aside():
     write(cluster, "New")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("writes", [0, 9])
 def test_other_commits_show_a_fork_that_no_last_seen_record_shows(writes):
     cluster = new_cluster()

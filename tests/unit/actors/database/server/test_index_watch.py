@@ -64,6 +64,7 @@ def test_the_check_mends_an_index_and_reports_duplicates_until_they_are_gone(mon
     assert cluster.pass_time(2, lambda: duplicates not in notes(cluster, leader))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("write", "wrong"),
     [

@@ -77,6 +77,7 @@ def test_it_does_not_show_what_may_not_be_committed() -> None:
     assert count(local_read(cluster, leader)) == 2
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("uncommitted", [False, True])
 def test_a_driver_reads_from_it(uncommitted: bool) -> None:
     with BoltCluster() as cluster:

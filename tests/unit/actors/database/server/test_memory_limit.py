@@ -89,6 +89,7 @@ def storage(cluster: LittleCluster) -> dict[str, Any]:
 # --- Writes ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("of_leader", [True, False])
 @pytest.mark.parametrize(
     ("used_mib", "refused", "large", "small"),
@@ -169,6 +170,7 @@ def test_what_frees_memory_works_when_it_is_full_and_then_writes_do() -> None:
     assert leader.machine.unhealthy() == {} and "refused_writes" not in storage(cluster)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("index", "used_mib", "at_once", "refused"),
     [
@@ -227,6 +229,7 @@ def test_garbage_is_collected_once_large_work_has_ended(peak_mib: int, left_mib:
     assert memory.used_mib == left_mib
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("used_mib", "has_room_again", "advised"), [(72, True, 0), (72, False, 1), (96, True, 1)]
 )
@@ -320,6 +323,7 @@ def test_freed_memory_is_returned_before_anybody_is_stopped() -> None:
     assert cluster.ask(Autocommit, sorted_rows(50_000), rows=1).status is Status.MORE
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("freed_mib", "kept_mib"), [(20, 20), (40, 0)])
 def test_a_program_keeps_its_freed_pages_until_it_grows(freed_mib: int, kept_mib: int) -> None:
     cluster = limited_cluster()
@@ -335,6 +339,7 @@ def test_a_program_keeps_its_freed_pages_until_it_grows(freed_mib: int, kept_mib
     assert memory.freed_mib == kept_mib
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("written_bytes", "freed_mib", "kept_mib"), [(MIB, 2, 2), (1_000, 2, 0), (MIB, 5, 0)]
 )
@@ -430,6 +435,7 @@ def test_the_cache_of_decoded_values_gives_way_when_memory_is_short() -> None:
         assert (DECODED.size_bytes > MIB) == is_cached
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("written", "checkpoints"), [(1, 0), (40_000, 1)])
 def test_growth_beside_a_running_statement_causes_a_checkpoint_if_much_was_written(
     written: int, checkpoints: int

@@ -154,6 +154,7 @@ def test_a_nearly_full_disk_refuses_writes_and_serves_reads() -> None:
     assert leader.machine.health == ""
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("free_at_others", [1 << 40, limits.DISK_FREE_BYTES_MIN + 1])
 def test_a_leader_whose_disk_is_nearly_full_hands_over(free_at_others) -> None:
     """One full disk must not stop the writes of all."""
@@ -208,6 +209,7 @@ def test_a_transaction_that_finds_the_disk_full_is_gone_and_its_outcome_can_be_a
     assert cluster.ask(Settle, idempotency_key=b"t").status is Status.ABSENT
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("full", "refused"), [(1, False), (2, True)])
 def test_full_disks_of_others_count_when_they_are_a_majority(full: int, refused: bool) -> None:
     cluster = LittleCluster()

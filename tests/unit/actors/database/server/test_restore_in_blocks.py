@@ -73,6 +73,7 @@ def states(cluster: LittleCluster) -> set[tuple[bytes, str]]:
     return {(digest(one.view()), one.view().database) for one in cluster.servers.values()}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("has_room", [True, False])
 def test_parts_are_joined_for_a_distant_cluster(
     cluster: LittleCluster, graph: Root, monkeypatch: pytest.MonkeyPatch, has_room: bool
@@ -92,6 +93,7 @@ def test_parts_are_joined_for_a_distant_cluster(
     assert max(sizes) > 60_000 and {one for one, _ in states(cluster)} == {digest(graph)}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("dies", "starts"), [(4, 4), (1, 6), (3, -1)])
 def test_a_follower_that_starts_half_way(
     cluster: LittleCluster, graph: Root, dies: int, starts: int
@@ -155,6 +157,7 @@ def test_the_client_waits_for_checkpoints(
     assert states(cluster) == {(digest(graph), graph.database)}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("harm", "said"),
     [

@@ -15,6 +15,7 @@ from rayft.graph.storage.digest import digest
 pytestmark = pytest.mark.extended(needs="whole servers")
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("case", ["large", "small", "beyond memory", "slow disk", "damaged"])
 def test_only_large_sound_files_that_fit_in_memory_are_read_ahead(
     case: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -103,6 +103,7 @@ def test_an_idle_cluster_compares_nothing() -> None:
     assert compared(cluster) == before
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("which", ["follower", "leader"])
 def test_the_one_that_differs_stops_and_comes_back_with_the_others_state(which: str) -> None:
     cluster = cluster_with_data()
@@ -409,6 +410,7 @@ def test_a_costly_digest_is_taken_less_often(
     assert bench.watch.due(100)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("tick", "is_urgent", "slept", "pause_counts"),
     [

@@ -78,6 +78,7 @@ def test_projections_leave_room_for_writes() -> None:
         session.run(texts(200, "")).consume()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("index", "write"),
     [
@@ -129,6 +130,7 @@ def test_a_limit_that_comes_back_counts_what_was_written_without_it(bench: Branc
     assert code(bench.query("one", "CREATE (:P {text: ''})")) == "LimitReached"
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("text", ["CREATE (:P {v: $v})", "MATCH (n:P) SET n.v = n.v + $v"])
 def test_writes_on_overlays_end_at_the_limit(bench: Branches, text: str) -> None:
     bench.change(c.AlterDatabase("one", memory_bytes_max=100_000))

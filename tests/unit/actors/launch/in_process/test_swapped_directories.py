@@ -17,6 +17,7 @@ def contents(root: Path) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in root.rglob("*") if path.is_file()}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("shared", [False, True])
 def test_writes_go_to_the_directory_that_was_opened(
     shared: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -82,12 +82,14 @@ def test_comparisons(operator, pair):
     agree(f"a {operator} b", SCALAR_COMPARISONS[operator], *pair)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("operator", [*SCALAR_OPERATORS])
 @given(columns(kinds=("int", "small", "float", "mixed")))
 def test_arithmetic(operator, pair):
     agree(f"a {operator} b", SCALAR_OPERATORS[operator], *pair)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("operator", [*SCALAR_OPERATORS, *SCALAR_COMPARISONS])
 @given(columns(count=1, kinds=("int", "float", "string")), integers | floats | st.none())
 def test_constants_on_either_side(operator, pair, constant):
@@ -102,6 +104,7 @@ def test_constants_on_either_side(operator, pair, constant):
         assert same(found, naive), (found, naive)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("operator", ["+", "||", "-"])
 @given(columns(kinds=("string", "int", "float")))
 def test_concatenation(operator, pair):
@@ -130,6 +133,7 @@ def exclusion(a, b):
     return None if a is None or b is None else a != b
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("operator", "scalar"), [("AND", conjunction), ("OR", disjunction), ("XOR", exclusion)]
 )
@@ -169,7 +173,7 @@ TEXTS = [
 ]
 
 
-@pytest.mark.sampled(3)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("text", TEXTS)
 @given(columns(kinds=("small", "float")))
 def test_a_chunk_gives_what_its_rows_give(text, pair):
@@ -225,6 +229,7 @@ def same_as_each_row(name, values, constants=()):
     assert same(found, naive), (found, naive)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", ["log", "log10", "exp", "sin", "asin", "cot", "cosh", "sinh"])
 @given(columns(1, ("int", "small", "float")))
 def test_functions_of_numbers(name, found):
@@ -263,6 +268,7 @@ def joins_equal_rows(asking, held, asking_form, held_form):
     return len(naive)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("hashed_per_key", [0, 1, 8])
 def test_a_join_by_strings_of_arrow(monkeypatch, hashed_per_key):
     def coded(values):

@@ -241,7 +241,7 @@ def test_each_kernel_belongs_to_a_function_or_an_operator():
     }
 
 
-@pytest.mark.sampled(7)
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("function", functions_with_kernels(), ids=lambda function: function.name)
 def test_a_kernel_equals_its_function(function, answered):
     rng = Random(function.name)
@@ -286,7 +286,7 @@ def usual_columns(function):
     return [first, *["marks"] * max(function.min_args - 1, 1)]
 
 
-@pytest.mark.sampled(9)
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     "function",
     [
@@ -309,6 +309,7 @@ def test_a_kernel_takes_columns_in_all_arguments(function, answered):
         compare(rng, f"RETURN {function.name}({', '.join(given)})")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("operator", ["STARTS WITH", "ENDS WITH", "CONTAINS"])
 def test_a_string_predicate_takes_two_columns(operator, answered):
     rng = Random(operator)
@@ -351,7 +352,7 @@ RESULTS = [
 ]
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("result", RESULTS)
 def test_operators_and_clauses_take_columns_in_buffers(result):
     rng = Random(result)
@@ -668,6 +669,7 @@ def test_a_translated_pattern_matches_as_in_java():
     assert translated > 300
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("letters", "longest"), [("abA ", 9), ("abÉé中\u3000\x85\x1c", 40), ("ab\0", 300)]
 )

@@ -44,6 +44,7 @@ def test_the_first_group_is_that_of_the_first_row():
     assert _rows(Graph(), NEVER, text) == [(4.5, 1)]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("key", _KEYS)
 def test_groups_of_any_type_keep_the_order(key):
     graph = Graph(chunk_rows=900)

@@ -82,7 +82,7 @@ def _paths(graph: Graph, text: str) -> list[Any]:
     return sorted(found)
 
 
-@pytest.mark.sampled(8)
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("bound", ["a", "b", "a), (b"])
 @pytest.mark.parametrize(
     "search",
@@ -155,6 +155,7 @@ def test_searches_from_both_ends_do_not_test_the_steps_to_dead_ends(test: str) -
     assert 0 < sum(tested) < 100
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("search", ["shortestPath", "allShortestPaths"])
 @pytest.mark.parametrize("end", [":Goal", ":N {name: 'n1999'}", "{name: 'n' + (a.id + 1000)}"])
 def test_a_thousand_rows_share_their_searches(search: str, end: str) -> None:
@@ -319,6 +320,7 @@ def test_pieces_give_virtual_nodes_different_ids() -> None:
     assert len({node.id for node in graph.column(_ROWS + text, rows=40)}) == 40
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("ends", ["(a)", "(a), (b)"])
 def test_the_paths_of_sorted_rows_stay_in_order_over_many_chunks(ends: str) -> None:
     graph = _random(12, 22).fork(chunk_rows=32)

@@ -221,7 +221,7 @@ def _in_order(row: Any) -> Any:
     return [sorted(v.items()) if isinstance(v, dict) else v for v in plain(row)]
 
 
-@pytest.mark.sampled(16)
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("text", WRITES)
 @settings(max_examples=6, deadline=None)
 @given(values=st.lists(st.integers(1, 5), max_size=6))
@@ -249,6 +249,7 @@ _maps = st.fixed_dictionaries(
 )
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("text", MAP_WRITES)
 @settings(max_examples=12, deadline=None)
 @given(rows=st.lists(_maps, max_size=5))

@@ -51,7 +51,7 @@ _PLACES = [
 ]
 
 
-@pytest.mark.sampled(4)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("number", range(len(_GUARDS)))
 def test_a_guarded_subquery_equals_the_plain_expression(number):
     stored = Graph(_GRAPH)

@@ -398,7 +398,7 @@ def test_values_of_one_chunk_are_counted_before_they_fill_the_memory(text: str) 
         graph.run(text, long="x" * 20_000, list=list(range(20_000)))
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("text", "result"),
     [

@@ -350,6 +350,7 @@ def _last_rows(graph, texts, parameters):
     return [transaction.run(graph.engine.prepare(text), parameters).rows() for text in texts][-1]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "seed", [*range(4), *[pytest.param(seed, marks=pytest.mark.slow) for seed in range(4, 40)]]
 )

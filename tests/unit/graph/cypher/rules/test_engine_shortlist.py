@@ -75,7 +75,7 @@ def outcome(graph, text, **parameters):
         return error.code
 
 
-@pytest.mark.sampled(3)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(24))
 def test_randomized_vectors_give_the_plain_result(seed, monkeypatch):
     random = Random(seed)

@@ -84,7 +84,7 @@ def outcome(graph, text, rows, denial=None):
     return answer, sorted(map(shown, nodes)), sorted(map(shown, links))
 
 
-@pytest.mark.sampled(3)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("call", CALLS)
 def test_a_batch_equals_its_rows_in_turn(call):
     rng = Random(call)
@@ -119,6 +119,7 @@ def test_rows_that_do_not_overlap_leave_few_steps(call):
     assert 0 < len(graph.log[-1].steps) < 12
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("mode", ["combine", "discard", "overwrite"])
 def test_a_merge_of_many_nodes_equals_merges_of_pairs_in_turn(mode):
     rng = Random(mode)

@@ -280,6 +280,7 @@ def test_degrees_that_are_counted_in_small_batches(seed, monkeypatch) -> None:
                 graph.check(direction, types)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("direction", ["in", "both"])
 def test_the_degrees_of_many_hubs_take_little_memory(direction, monkeypatch) -> None:
     """Deletions and self-loops make a count read the lists, which it must not hold all at once."""

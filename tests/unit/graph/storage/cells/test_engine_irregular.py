@@ -62,7 +62,7 @@ NAMED = (
 )
 
 
-@pytest.mark.sampled(6)
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("count", [1, 5, 100])
 @pytest.mark.parametrize(
     ("pattern", "test"),

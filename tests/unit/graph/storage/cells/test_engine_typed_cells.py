@@ -124,7 +124,7 @@ FAMILIES = {
 }
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("stored", [False, True])
 @pytest.mark.parametrize("family", FAMILIES)
 def test_cells_give_what_objects_give(family: str, stored: bool) -> None:
@@ -177,6 +177,7 @@ def test_embeddings_are_ranked_without_becoming_lists(call: str, stored: bool) -
         _graph(stored).run(text, q=[1.0])
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     "end",
     [

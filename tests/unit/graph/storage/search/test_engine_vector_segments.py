@@ -100,7 +100,7 @@ SHAPES = {
 }
 
 
-@pytest.mark.sampled(4)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("shape", SHAPES)
 @also_with_lists
 def test_recall_holds_and_few_vectors_are_read(shape, scored):
@@ -137,6 +137,7 @@ def test_vectors_that_differ_by_rounding_are_not_all_read(options, scored, monke
     assert len(scored) < 200
 
 
+@pytest.mark.sampled(1)
 @also_with_lists
 def test_recall_holds_while_another_model_replaces_the_vectors(scored):
     old, new = normal(1_000) + 5, normal(1_020, 1) + 5 * normal(1, 2)
@@ -228,6 +229,7 @@ def test_opening_builds_nothing_and_adoption_frees_the_heap(monkeypatch):
     assert search(graph, data[7]) == expected
 
 
+@pytest.mark.sampled(1)
 @also_with_lists
 def test_a_vector_index_does_without_any_of_its_blocks():
     graph, store = indexed(data := normal(100)), BlockStore()

@@ -344,6 +344,7 @@ def test_a_little_garbage_in_blocks_does_not_load_the_other_strings() -> None:
     assert root.node_columns[root.key_names.ids["name"]].heap.adopted.pages
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("has_room", [True, False])
 def test_stored_strings_and_runs_are_rewritten_only_if_there_is_room(
     has_room: bool, monkeypatch: pytest.MonkeyPatch
@@ -742,6 +743,7 @@ def test_ascending_keys_leave_full_segments_in_their_blocks(lag: int) -> None:
         assert ids == (list(range(25_000)) if state is before else wanted)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("has_room", [True, False])
 def test_a_stored_run_is_read_back_to_extend_another_only_if_there_is_room(
     has_room: bool, monkeypatch

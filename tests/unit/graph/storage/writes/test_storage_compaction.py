@@ -170,6 +170,7 @@ def test_only_what_removes_adds_nothing(statement: str, adds: bool) -> None:
     assert bool(growth_bytes(before, graph.written)) == adds
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "created",
     ["(:N {i: i})", "(:N {name: 'name' + i})", "(:N {list: range(i, i + 9)})", "()-[:R]->()"],

@@ -91,6 +91,7 @@ def test_survivors_take_as_few_chunks_as_new_entities_would(thin, packed):
     assert packed.nodes_alive(packed.some_nodes("A", 100)).all()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_flat_copies_of_packs_give_the_same_answers_before_and_after_writes(
     thin, packed, is_stored
@@ -139,6 +140,7 @@ def test_packs_shrink_and_vanish_with_their_entities(packed):
     assert not packed.has_packs
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("late", [OLD[:1] + 1, OLD[50::500] - 1, OLD[-1:] + np.arange(1, 5_000)])
 def test_ids_in_the_range_of_a_pack_can_still_be_created(thin, packed, late):
     for root in (thin, packed):

@@ -138,6 +138,7 @@ def test_mistakes_are_explained(graph: Graph, change: str, message: str) -> None
         graph.run(f"MATCH (n:N) {change}")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.not_randomized
 def test_depth_and_size_have_limits(graph: Graph) -> None:
     graph.run("CREATE ({v: $v})", v=levels(NESTED_LEVELS_MAX))

@@ -38,6 +38,7 @@ class Rayft(Bench):
         return FAILED
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("way", [policy.ALWAYS, policy.NEVER], ids=["generated", "operators"])
 def test_randomized_interleavings(way, monkeypatch):
     # One way also defers all moves, and takes the clients' next transactions for retries.

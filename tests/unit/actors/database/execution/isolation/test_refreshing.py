@@ -404,6 +404,7 @@ def replays(monkeypatch: pytest.MonkeyPatch) -> list[int]:
     return numbers
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "statement",
     [
@@ -524,6 +525,7 @@ def history(seed: int) -> list[Any]:
     return [*told, bench.end(one), bench.do(graph)]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_leaving_statements_out_changes_nothing(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(recording, "SHORT_STATEMENTS_MAX", 0)

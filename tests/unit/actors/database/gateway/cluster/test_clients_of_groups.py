@@ -88,6 +88,7 @@ def group_of(session):
     return place_of(index_of(bookmark))[0]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("group", [0, 1, 2])
 def test_any_gateway_serves_any_database_by_any_of_its_names(cluster, group):
     name = cluster.create(group)
@@ -147,6 +148,7 @@ def test_a_name_can_pass_to_a_database_of_another_group(cluster):
     assert cluster.run(COUNT, name, 2) == [[0]]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("group", "other"), [(1, 0), (0, 2)])
 def test_a_write_is_read_after_another_group_has_replaced_its_bookmark(cluster, group, other):
     name, between = cluster.create(group), cluster.create(other)
@@ -225,6 +227,7 @@ def test_transactions_of_all_groups_are_shown_and_terminated(cluster):
     assert {row[0] for row in cluster.run("SHOW QUERY STATISTICS YIELD database")} >= set(names)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("lost", [0, 1])
 def test_a_group_without_a_majority_stops_only_its_own_databases(cluster, lost):
     stopped, name = cluster.create(lost), cluster.create(2)

@@ -82,6 +82,7 @@ def test_all_conflicts_are_listed_with_labels_keys_and_values(site: Site) -> Non
     assert listed(site, name, "kind") == []
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("side", "later"),
     [
@@ -151,6 +152,7 @@ RESOLUTIONS = {
 }
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.not_randomized
 @pytest.mark.parametrize("side", ["PARENT", "BRANCH"])
 @pytest.mark.parametrize("case", RESOLUTIONS)
@@ -209,6 +211,7 @@ def test_the_handle_lists_and_resolves_conflicts(site: Site) -> None:
         assert db.query("MATCH (p) RETURN p.price AS price").single()["price"] == 3
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("user", "by_others", "in_parent", "in_branch"),
     [

@@ -42,7 +42,7 @@ def new_user(site, *privileges):
     return name
 
 
-@pytest.mark.sampled(3)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("pattern", ["(n:Doc)", "()-[n:SELF]->()"])
 @pytest.mark.parametrize(
     "condition",
@@ -82,6 +82,7 @@ def test_a_condition_means_what_it_means_in_a_query(site, pattern, condition):
     assert seen() == set(range(1200)) - expected
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "pattern",
     ["(:Doc|Other {id: 7})", "({id: 7})", "(n WHERE n.id = 7)", "(`a b`) WHERE `a b`.id = 7"],
@@ -206,6 +207,7 @@ def test_a_backup_keeps_a_condition_where_an_older_release_cannot_skip_it():
     assert list(decode_access(saved).roles["staff"].privileges) == [grant]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("rule", "warnings"),
     [

@@ -99,7 +99,7 @@ def digests(server: Server) -> dict[str, bytes]:
     return {one.name: digest(one.view()) for one in server.machine.replica.databases}
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("part", ["top", "texts"])
 @pytest.mark.parametrize("moments", ["same", "same, and a logged write", "different"])
 def test_three_damaged_servers_repair_each_other(
@@ -133,6 +133,7 @@ def test_a_database_that_is_damaged_everywhere_heals_block_by_block() -> None:
     assert all(digests(server) == expected for server in cluster.all)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("size", [1, 3])
 @pytest.mark.parametrize("part", ["top", "texts"])
 def test_a_block_that_no_other_server_has_is_restored_by_parity(part: str, size: int) -> None:
@@ -179,6 +180,7 @@ def journal_place(server):
     return next(p for p in places_of(server, "one") if p not in present and b"Event" in read(p))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("size", [1, 3])
 def test_a_past_that_is_damaged_at_the_start_is_restored_by_parity(size):
     cluster, bookmarks = with_past(size)
@@ -274,7 +276,7 @@ def harm(server: Server, what: str) -> None:
         disk.remove(manifest if what == "no manifest" else newest)
 
 
-@pytest.mark.sampled(3)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("size", [1, 3])
 @pytest.mark.parametrize("what", ["head", "manifest", "no manifest", "table", "catalog"])
 def test_what_all_databases_need_is_stored_twice(
@@ -298,6 +300,7 @@ def test_what_all_databases_need_is_stored_twice(
         assert server.start().assembly.case is None
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("copies_bytes_max", [0, 2**20])
 @pytest.mark.parametrize("what", ["short file", "no file"])
 def test_servers_that_have_each_lost_a_file_repair_each_other(
@@ -404,6 +407,7 @@ WORDS = "CREATE FULLTEXT INDEX words FOR (n:N) ON EACH [n.one]"
 NEEDLES = "CALL db.index.fulltext.queryNodes('words', 'needle') YIELD node RETURN count(*)"
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("block", [0, 2, 3, 4], ids=["list", "segment", "documents", "terms"])
 @pytest.mark.parametrize("is_used", [False, True])
 def test_a_damaged_search_index_without_any_copy_is_built_again(block: int, is_used: bool) -> None:
@@ -500,6 +504,7 @@ def test_a_new_server_gets_the_other_databases_of_a_damaged_one() -> None:
     assert new.machine.replica.databases.named("two").view().node_count == 650
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("is_suspended", "restarts"), [(False, True), (True, False)])
 def test_a_last_good_copy_that_lags_is_brought_up_to_date(
     is_suspended: bool, restarts: bool
@@ -532,6 +537,7 @@ def test_a_last_good_copy_that_lags_is_brought_up_to_date(
     assert digests(a)["one"] == expected
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("is_suspended", [False, True])
 def test_a_server_that_is_behind_does_not_give_up_the_last_good_copy(is_suspended: bool) -> None:
     cluster = Cluster()

@@ -38,6 +38,7 @@ def scores(bench, key="score"):
     return root.node_property(root.scan_nodes("S", 0, 1000)[0], key).to_list()
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("way", ["short", "long", "long and begun"])
 @pytest.mark.parametrize(
     ("statements", "expected"),

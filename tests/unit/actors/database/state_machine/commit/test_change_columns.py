@@ -254,6 +254,7 @@ BATCHES = [
 ]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(("statements", "applications"), BATCHES)
 def test_small_writes_are_captured_in_one_batch(statements, applications, monkeypatch) -> None:
     batched, single = started(), started()

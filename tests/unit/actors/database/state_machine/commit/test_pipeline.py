@@ -88,6 +88,7 @@ def assert_head_is_the_log(bench: Branches) -> None:
     assert (head.changes.next, head.changes.mode) == (replayed.changes.next, replayed.changes.mode)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("capture", ["OFF", "FULL"])
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_head_equals_the_replayed_log(

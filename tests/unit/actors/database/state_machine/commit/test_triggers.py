@@ -136,6 +136,7 @@ VARIABLES = [
 ]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("phase", PHASES)
 def test_the_variables_have_the_net_changes_of_a_transaction(phase: str) -> None:
     bench = Bench(GRAPH)
@@ -251,6 +252,7 @@ def test_only_a_note_of_progress_fires_nothing(event: str, queries: list[str], c
     assert bench.rows("MATCH (l:Log) RETURN count(l)") == [count]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("kind", ["statement", "snapshot", "serializable", "long", "long commit"])
 def test_triggers_supply_what_constraints_require(
     kind: str, monkeypatch: pytest.MonkeyPatch
@@ -575,6 +577,7 @@ def test_an_entity_that_is_gone_when_its_trigger_runs_is_left_out() -> None:
     assert (bench.rows(AUDITED), bench.rows(STATE)) == ([2], [(0, 0)])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.not_randomized
 @pytest.mark.parametrize("seed", range(2))
 def test_each_committed_change_has_one_record_whichever_leaders_die(seed: int) -> None:

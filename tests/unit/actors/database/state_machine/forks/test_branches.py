@@ -420,6 +420,7 @@ def run_history(seed: int, steps: int) -> None:
         assert contents(bench, f"one@{bookmark}") == dump, (seed, bookmark)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(2))
 def test_branches_equal_databases_built_alone_and_past_states_their_dumps(seed: int) -> None:
     run_history(seed, 80)

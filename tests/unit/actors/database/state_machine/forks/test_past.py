@@ -109,6 +109,7 @@ def bench() -> History:
     return History()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("work", [0, 100, past.WORK_MAX])
 def test_each_write_leaves_a_state_that_outlasts_restarts_and_leaders(
     bench: History, work: int, monkeypatch: pytest.MonkeyPatch

@@ -44,6 +44,7 @@ def write_once_wrongly(bench: History, change, wrong: int) -> dict[str, tuple[st
     return states
 
 
+@pytest.mark.sampled(1)
 @WRONG
 def test_each_moment_names_its_state_after_a_measured_step(bench: History, wrong: int) -> None:
     states = write_once_wrongly(bench, step, wrong)
@@ -97,6 +98,7 @@ def test_skew_between_leaders_refuses_no_moment(bench: History, skew: int) -> No
     assert values(bench.at(bench.moment())) == list("abcde")
 
 
+@pytest.mark.sampled(2)
 @WRONG
 @pytest.mark.parametrize("change", [step, hand_over])
 def test_a_wrong_clock_deletes_no_past_and_keeps_none(bench: History, change, wrong: int) -> None:

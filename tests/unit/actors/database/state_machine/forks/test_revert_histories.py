@@ -244,6 +244,7 @@ def test_a_pair_that_is_merged_meanwhile_is_not_doubled(bench, keep):
     assert (outcome, bench.links()) == (("", {100}) if keep else ("MergeConflict", {1}))
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("when", ["before", "beside", "waiting"])
 @pytest.mark.parametrize(
     ("later", "is_rival"),
@@ -306,6 +307,7 @@ def test_a_later_commit_of_the_same_value_conflicts(bench, monkeypatch, kind, wh
     assert bench.conflicts(span) == ["unrecorded" if kind == "none" else "property"]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("kind", ["journal", "cells"])
 def test_recorded_commits_of_other_cells_never_conflict(bench, monkeypatch, kind, way):
     span = bench.span(SET_X % 2)
@@ -661,6 +663,7 @@ class RandomizedHistory:
         return outcomes
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "first", [0, 6, *(pytest.param(n, marks=pytest.mark.slow) for n in range(12, 120, 6))]
 )

@@ -100,6 +100,7 @@ def test_states_name_their_authors_on_every_server(bench, work, monkeypatch):
         bench.restart()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("work", [0, past.WORK_MAX])
 @pytest.mark.parametrize("how", ["erased", "expired"])
 def test_metadata_goes_with_the_state_before_its_commit(bench, how, work, monkeypatch):
@@ -332,6 +333,7 @@ def test_mistakes_change_nothing(bench):
         assert (code(bench.change(change)), bench.names("one")) == (outcome, ["a", "b", "bad"])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("others", [0, 130])
 @pytest.mark.parametrize("name", ["b", "new"])
 def test_a_deletion_and_its_revert_may_be_applied_together(bench, others, name):

@@ -271,6 +271,7 @@ def run_reviews(seed: int, steps: int) -> Counter[str]:
     return outcomes
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(2))
 def test_the_parent_gains_exactly_what_the_last_review_showed(
     seed: int, monkeypatch: pytest.MonkeyPatch

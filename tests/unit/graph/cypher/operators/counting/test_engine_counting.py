@@ -355,6 +355,7 @@ def test_a_matrix_lasts_until_its_type_is_written_or_the_cache_drops_it():
     assert len(matrix().counts) == HUB + 601
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(4))
 def test_a_patched_matrix_equals_a_new_one(seed, monkeypatch):
     random, graph = Random(seed), _own(Graph("UNWIND range(0, 11) AS i CREATE (:N {i: i})"))

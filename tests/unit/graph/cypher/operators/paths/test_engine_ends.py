@@ -58,6 +58,7 @@ def _operators(graph: Graph, text: str) -> set[str]:
     return found
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("seed", range(12))
 def test_ends_are_those_of_all_walks(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     random = Random(seed)

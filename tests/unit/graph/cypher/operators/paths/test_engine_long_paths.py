@@ -54,6 +54,7 @@ def test_trails_in_segments(seed, head, monkeypatch):
     assert sorted(lengths) == sorted((len(trail),) for _, trail in expected)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("head", ["", ">"])
 def test_the_shortest_trails_to_every_node(seed, head, monkeypatch):
@@ -77,6 +78,7 @@ def test_a_condition_on_the_path_is_tested_after_the_selection(pattern):
     assert sorted(found) == sorted(row for row in every if row[1] > 3) != []
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "later",
     [

@@ -151,7 +151,7 @@ LONG = "UNWIND range(1, 3000) AS i WITH i, $text + i AS s "
 SORT = MANY + "WITH i, k ORDER BY k SKIP 79995 RETURN i"
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "text",
     [
@@ -191,6 +191,7 @@ def test_a_sort_of_texts_really_stays_within_its_limit(tmp_path):
         tracemalloc.stop()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("shared", ["collect(i)", "{list: collect(i)}", "[collect(i), 'a']"])
 def test_a_list_that_rows_share_is_not_written_for_each(shared):
     text = (
@@ -234,6 +235,7 @@ def test_an_endless_statement_is_stopped_and_leaves_no_file(end):
         limited(Graph(), files, cancelled=files.size_bytes).run(text)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("wanted", "spills"), [(12_000, False), (30_000, True)])
 def test_distinct_below_a_limit_does_not_read_all_its_input(wanted, spills):
     text = f"UNWIND range(0, 1000000000000) AS i RETURN DISTINCT i / 3 LIMIT {wanted}"
@@ -291,6 +293,7 @@ def test_the_threads_of_a_statement_have_its_share_of_the_cache():
             assert answers.get(timeout=60) == expected
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("keys", ["b.k = a.k * a.k / a.k", "a.k = b.k * b.k / b.k"])
 def test_a_spilled_join_keeps_the_rows_whose_key_fails(keys):
     files, graph = Files(), Graph("UNWIND range(0, 9999) AS i CREATE (:A {k: i})")

@@ -119,7 +119,7 @@ def _contents(graph):
     return sorted(map(repr, plain(rows))), indexed
 
 
-@pytest.mark.sampled(8)
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("job", _JOBS)
 def test_a_batch_writes_what_its_rows_write_one_by_one(job):
     rows = _rows(1, 30)

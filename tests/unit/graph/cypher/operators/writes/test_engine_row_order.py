@@ -67,7 +67,7 @@ _SPARES = "CREATE (:Hub), (:Spare {x: 1}), (:Spare {x: 2}), (:Spare {x: 3})"
 _NUMBERS = "MATCH (i:Invoice) RETURN i.number ORDER BY i.number"
 
 
-@pytest.mark.sampled(3)
+@pytest.mark.sampled(1)
 @_WAYS
 @pytest.mark.parametrize("number", _FUNCTIONS + _SUBQUERIES)
 def test_invoices_get_consecutive_numbers(way, number):

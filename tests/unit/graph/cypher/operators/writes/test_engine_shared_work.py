@@ -92,7 +92,7 @@ _DEPENDENT = [
 ]
 
 
-@pytest.mark.sampled(4)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("write", _INDEPENDENT + _DEPENDENT)
 def test_shared_work_leaves_the_graph_of_the_definition(write):
     outcomes = []
@@ -104,6 +104,7 @@ def test_shared_work_leaves_the_graph_of_the_definition(write):
     assert digest(graph.replayed()) == graph.digest()
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.not_randomized
 @pytest.mark.parametrize("write", _INDEPENDENT)
 def test_the_work_of_a_row_does_not_grow_with_the_graph(write):
@@ -124,6 +125,7 @@ def test_the_operators_keep_the_result_of_an_independent_subquery():
     assert run.call_count < 5
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.not_randomized
 @pytest.mark.parametrize(
     "pattern",

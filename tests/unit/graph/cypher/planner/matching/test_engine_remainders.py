@@ -154,6 +154,7 @@ def test_a_failed_constant_in_a_group_matters_only_on_a_match(graph):
         graph.run(text, n=0, good=False)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("weight", ["1 / r.k", "CASE r.k WHEN 1 THEN 1 END"])
 @pytest.mark.parametrize("search", ["WSHORTEST", "ALLSHORTEST 3"])
 def test_a_failed_weight_matters_only_on_a_match(graph, search, weight):
