@@ -28,6 +28,7 @@ BACK_REFERENCES = {
     "graph.cypher.syntax.statements": "the syntax tree is recursive",
     "graph.engine": "a transaction refers to the engine that began it",
     "graph.storage.index.entries": "a schema holds indexes, which hold their definitions",
+    "transfer.mapping.recorded_table": "a table holds its record, which is compared with tables",
 }
 
 

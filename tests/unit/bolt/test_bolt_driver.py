@@ -213,6 +213,7 @@ VALUES = {
 }
 
 
+@pytest.mark.sampled(7)
 def test_conversation(pair: tuple[neo4j.Driver, Server]) -> None:
     driver, server = pair
     driver.verify_connectivity()

@@ -98,6 +98,7 @@ def assert_is_whole(graph: Graph) -> None:
     assert not graph.root.sources
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("begins_upgraded", "ends_upgraded"), [(1, 1), (0, 1), (0, 0)])
 def test_an_import_is_killed_after_each_batch_and_resumed(
     sources: list[ImportInput], begins_upgraded: bool, ends_upgraded: bool

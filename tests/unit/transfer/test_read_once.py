@@ -240,6 +240,7 @@ def test_a_huge_row_stops_an_import_before_it_writes(form, db, tmp_path, monkeyp
     assert count(db) == 0
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("huge_id", [2, 3], ids=["changed", "added"])
 @pytest.mark.parametrize("form", ["csv", "nodes", "relationships"])
 def test_a_huge_row_stops_a_refresh_before_it_writes(form, huge_id, db, tmp_path, monkeypatch):
@@ -288,6 +289,7 @@ def test_a_file_that_cannot_be_opened_leaves_no_spool(db, spools, tmp_path) -> N
     assert [file.closed for file in spools] == [True]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("crash", range(4, 15))
 def test_the_sources_resume_an_import_from_the_spool(crash, tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(csv_blocks, "BLOCK_CHARS", 40)

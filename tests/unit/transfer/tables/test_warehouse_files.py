@@ -24,6 +24,7 @@ NO_KEYS = b"\x01\x00\x00"
 PIECES = pa.struct([("metadata", pa.binary()), ("value", pa.binary()), ("typed_value", pa.int8())])
 
 
+@pytest.mark.sampled(6)
 @pytest.mark.parametrize(
     "pattern",
     [

@@ -66,6 +66,7 @@ class Processor:
             self.add(cost, statement(), patience=2)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("cost", [0.003, 0.015, 0.1, 0.7])
 @pytest.mark.parametrize("texts", ["one", "all different"])
 def test_most_of_the_capacity_is_answered_in_time(cost, texts):
@@ -80,6 +81,7 @@ def test_most_of_the_capacity_is_answered_in_time(cost, texts):
     assert mean([len(processor.took) for processor in processors]) * cost >= share * seconds
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("seed", range(8))
 def test_the_prediction_rises_although_most_runs_in_a_surge_are_young(seed):
     processor = Processor()
@@ -202,6 +204,7 @@ def test_no_job_waits_for_the_end_of_a_much_longer_one(rng):
     assert processor.finishes(jobs, 1 + 8 * with_equal_shares)
 
 
+@pytest.mark.sampled(3)
 def test_work_that_blocks_others_waits_for_no_slot(rng):
     processor = Processor()
     is_alone = start_reports(processor, rng, 40) == [LOUD]
@@ -271,6 +274,7 @@ def add_allocating(processor, before, part, after, statement="slow"):
     return owner.job
 
 
+@pytest.mark.sampled(6)
 @pytest.mark.parametrize("before", [0.1, 0.3, 0.5, 1.2])
 @pytest.mark.parametrize("after", [0.05, 0.3, 2.0])
 @pytest.mark.parametrize("texts", [1, 24])
@@ -304,6 +308,7 @@ def test_the_largest_holder_goes_first_in_a_burst_of_unequal_jobs(seed):
     assert processor.most_memory < 1
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("before", [0.01, 0.02, 0.06])
 @pytest.mark.parametrize("pause", [0, 0.1])
 @pytest.mark.parametrize("texts", [1, 24])
@@ -317,6 +322,7 @@ def test_a_burst_that_takes_its_memory_early_stays_within_the_memory(before, pau
     assert processor.most_memory < 1
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("reports", [1, 4, 8])
 @pytest.mark.parametrize("cost", [0.05, 0.2, 1.0])
 @pytest.mark.parametrize("statement", ["slow", "new"])

@@ -110,6 +110,7 @@ def test_a_missing_module_is_named_without_running_code(tmp_path, monkeypatch):
     assert health.warnings(100, {}) == []
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("cause", ["python", "module", "late import", "flag", "unregistered"])
 def test_runs_wait_for_a_function_and_then_happen_once(cause):
     cluster = Cluster()

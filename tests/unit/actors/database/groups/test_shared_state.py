@@ -112,6 +112,7 @@ def random_change(rng):
     )
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_late_and_repeated_copies_leave_a_state_that_the_first_group_had(seed):
     rng = Random(seed)

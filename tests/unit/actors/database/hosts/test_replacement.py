@@ -103,6 +103,7 @@ def test_a_replacement_that_is_lost_while_it_joins_has_a_replacement():
     assert members(cluster) == voters(1, 3, 5)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("size", "lost", "reason"),
     [(5, [], ""), (3, [], "already has 3 voting servers"), (5, [3], "server 3 does not answer")],

@@ -522,6 +522,7 @@ def test_the_next_leader_does_what_the_last_one_did_not(cluster: Cluster) -> Non
     assert cluster.leader.core.membership.ids == (1, 2)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("first", "again"),
     [

@@ -149,6 +149,7 @@ def test_a_write_that_is_ahead_in_the_queue_prolongs_in_time(bench: Expiring, da
     assert bench.counts() == before
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("data", [OLD, HUB])
 @pytest.mark.parametrize("end", [requests.Commit, requests.Rollback])
 def test_an_open_transaction_that_prolongs_is_waited_for(

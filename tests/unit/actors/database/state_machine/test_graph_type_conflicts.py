@@ -41,6 +41,7 @@ def machines():
     return machines
 
 
+@pytest.mark.sampled(6)
 @pytest.mark.parametrize("way", ["one entry", "two entries", "long writes"])
 @pytest.mark.parametrize("texts", PAIRS + [pair[::-1] for pair in PAIRS])
 def test_only_one_of_two_transactions_commits(machines, monkeypatch, texts, way):

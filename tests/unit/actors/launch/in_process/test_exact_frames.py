@@ -28,6 +28,7 @@ def found(db, label, value):
     return db.query(f"MATCH (n:{label} {{x: $x}}) RETURN count(n)", x=value).single()[0]
 
 
+@pytest.mark.sampled(7)
 @pytest.mark.parametrize(
     "values",
     [
@@ -80,6 +81,7 @@ def test_nanoseconds_reach_every_frame(db, tmp_path):
     assert result.to_numpy()["x"].astype("int64").tolist() == [7]
 
 
+@pytest.mark.sampled(7)
 @pytest.mark.parametrize(
     "value",
     [

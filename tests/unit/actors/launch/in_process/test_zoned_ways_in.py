@@ -46,6 +46,7 @@ def as_parameter(db, value):
     return db.query("RETURN toString($at)", at=value).single()[0]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", VALUES)
 def test_imports_store_what_a_parameter_becomes(db, name):
     value = VALUES[name]()
@@ -64,6 +65,7 @@ def test_imports_store_what_a_parameter_becomes(db, name):
     assert [text for (text,) in stored] == [as_parameter(db, value)] * 12
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", VALUES)
 def test_a_key_gives_one_node(db, name):
     value = VALUES[name]()

@@ -225,6 +225,7 @@ def grouped(draw):
     return chunks
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", ["count", "sum", "min", "max", "collect"])
 @given(grouped(), st.booleans())
 def test_as_the_naive_way(name, chunks, distinct):

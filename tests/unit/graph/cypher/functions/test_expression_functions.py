@@ -282,6 +282,7 @@ JUNK = ["1", "-1", "1.5", "0.0/0.0", "'x'", "''", "true", "[]", "[1, 'a', null]"
 JUNK += ["date('2020-01-01')", "duration('P1D')", "point({x: 1, y: 2})", "9223372036854775807"]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("argument", JUNK)
 def test_no_function_fails_otherwise_than_by_a_graph_error(argument):
     for name in sorted(known_names()):

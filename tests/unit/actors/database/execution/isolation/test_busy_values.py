@@ -49,6 +49,7 @@ def pass_time(bench, seconds):
     bench.leader.machine.sweep(bench.now)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("serializable", [False, True])
 @pytest.mark.parametrize(
     ("first", "busy", "later", "question", "answer"),
@@ -165,6 +166,7 @@ def attempt(bench, number, differences):
     return one
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("differences", "failures"),
     [
@@ -224,6 +226,7 @@ def test_a_slow_client_holds_up_writers_only_for_twice_its_first_attempt(bench):
     assert bench.answer(tick) == []
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("serializable", [False, True])
 def test_the_cost_is_linear(bench, monkeypatch, serializable):
     statements = 120

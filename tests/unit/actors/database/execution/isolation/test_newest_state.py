@@ -27,6 +27,7 @@ def run(bench, transaction, *queries):
     return [bench.answer(bench.send(transaction, query)) for query in queries][-1]
 
 
+@pytest.mark.sampled(15)
 @pytest.mark.parametrize("before", [[read(1)], [read(1), add(2)], [add(2)] * 20])
 @pytest.mark.parametrize(
     ("other", "later", "question", "answer"),

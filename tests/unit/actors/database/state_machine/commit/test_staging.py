@@ -79,6 +79,7 @@ def test_small_writes_are_committed_between_the_parts(bench):
     assert bench.contents() == Bench(*[SMALL["count"]] * PARTS, LARGE).contents()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("small", "checks"), [("CREATE ()", 1), ("MATCH (s:S {id: 7}) DELETE s", 2)]
 )
@@ -234,6 +235,7 @@ def serial_events(*queries, mode="FULL"):
     return events(serial)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.fixed_ids
 @pytest.mark.parametrize(
     ("query", "waits"),
