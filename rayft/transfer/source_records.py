@@ -230,7 +230,7 @@ def _listed(tables: Sequence[RecordedTable]) -> dict[tuple[str, str], RecordedTa
 
 
 def named_sources_of(database: JobHandle, tables: Sequence[MappedTable]) -> list[str]:
-    """The sources that have loaded those of some tables that were never loaded without a name."""
+    """The named sources that have loaded some tables. A table of the source "" does not count."""
     records = [*_stored_tables(database).values()]
     sources: set[str] = set()
     for table in (record_of(mapped, "") for mapped in tables if records):

@@ -165,7 +165,7 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
         has_similar_name = bool(self.former_names) and self.describes(table.name, table.header)
         if not (has_similar_name or (self.has_name_of(table) and self._shares_half(table.header))):
             return False
-        return self.has_location_of(table) or self.has_columns_of(table)
+        return self.has_columns_of(table) or self.has_location_of(table)
 
     def has_name_of(self, table: Table) -> bool:
         """Whether a table has this name apart from its version, and so has its containing file."""
@@ -188,7 +188,7 @@ class RecordedTable(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=Tru
         return {*self.header} <= {*table.header} or not self.gained_columns(table)
 
     def gained_columns(self, table: Table) -> list[str]:
-        """A table's columns that this record lacks, except fields that only some rows have."""
+        """A table's columns that this record lacks, except its ``optional_fields``."""
         gained = (name for name in table.header if name not in self.header)
         return [name for name in gained if name not in table.optional_fields]
 

@@ -8,6 +8,7 @@ For example, ``--reference orders.buyer=Person`` is recorded for the table ``ord
 ``("reference", "buyer=Person")``. An *omission* is a part of the input that is left out.
 """
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import combinations
@@ -24,7 +25,7 @@ from rayft.transfer.mapping.options import (
     flagged_columns,
     option_of,
 )
-from rayft.transfer.mapping.recorded_table import NO_TABLE, RecordedTable, subject_of
+from rayft.transfer.mapping.recorded_table import NO_TABLE, RecordedTable, location_of, subject_of
 from rayft.transfer.questions import Choice
 from rayft.transfer.tables.json_tables import JsonTable
 from rayft.transfer.tables.table import Table
@@ -171,10 +172,11 @@ def reshaping_answers(tables: Sequence[Table], records: Iterable[RecordedTable])
 def attach_record(table: Table, records: Sequence[RecordedTable], options: MappingOptions) -> None:
     """Set ``record`` and ``is_recognized`` of a table."""
     earlier_versions = _earlier_versions(table, records)
+    version_ids = set(map(id, earlier_versions))
 
     def rank(record: RecordedTable) -> tuple[int, ...]:
         return (
-            record in earlier_versions,
+            id(record) in version_ids,
             record.name == table.name,
             -len({*record.header} ^ {*table.header}),
             record.is_apart,  # so that class3 becomes a table of its own, if class2 has
@@ -199,13 +201,14 @@ def _earlier_versions(table: Table, records: Sequence[RecordedTable]) -> list[Re
     If files of its name have filled several labels, only its location can say which file it is.
     """
     versions = [record for record in records if record.is_earlier_version_of(table)]
-    if at_location := [record for record in versions if record.has_location_of(table)]:
+    location = location_of(table)
+    if at_location := [record for record in versions if location in record.locations]:
         return at_location
-    are_of_other_files = any(
-        not one.has_same_label_or_type(other) and {*one.locations}.isdisjoint(other.locations)
-        for one, other in combinations(versions, 2)
-    )
-    return [] if are_of_other_files else versions
+    locations_by_label: defaultdict[object, set[str]] = defaultdict(set)
+    for record in versions:
+        locations_by_label[record.labels[:1], record.type].update(record.locations)
+    pairs = combinations(locations_by_label.values(), 2)
+    return [] if any(one.isdisjoint(other) for one, other in pairs) else versions
 
 
 def with_recalled_name(named: NamedTable, options: MappingOptions) -> NamedTable:

@@ -12,6 +12,7 @@ keeps the parsed rows for later passes.
 """
 
 import re
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -123,12 +124,12 @@ class JsonTable(Table):
 
     @cached_property
     def optional_fields(self) -> Collection[str]:
-        return {
-            name
-            for block in self.blocks()
-            for name, cells in zip(self.header, block.columns, strict=True)
-            if null_mask(cells).any()
-        }
+        """The fields that at least half of the objects lack."""
+        null_counts = Counter[str]()
+        for block in self.blocks():
+            for name, cells in zip(self.header, block.columns, strict=True):
+                null_counts[name] += int(null_mask(cells).sum())
+        return {name for name, count in null_counts.items() if 2 * count >= self.row_count}
 
     def blocks(self) -> Iterator[TableBlock]:
         for block, columns_by_name in self._spooled_parts():

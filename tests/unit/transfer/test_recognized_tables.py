@@ -147,6 +147,12 @@ def test_optional_fields_make_no_other_table(command: Command) -> None:
     assert command.graph.values(NAMES) == ["User Ava", "User Bo"]
 
 
+def test_one_missing_value_makes_no_field_optional(command: Command) -> None:
+    load(command, "a/data.json", json.dumps([{"id": 1, "name": "Ada", "age": 36}]))
+    goods = [{"id": number, "name": "Tea", "price": number or None} for number in range(3)]
+    load(command, "b/data.json", json.dumps(goods), status=1)
+
+
 @pytest.mark.parametrize("mode", ["", "--refresh"])
 @pytest.mark.parametrize(("days", "label"), [((0, 1, 0), "User"), ((1, 0, 1), "Result")])
 def test_a_list_stays_its_table_whatever_other_lists_its_document_has(
