@@ -96,6 +96,8 @@ class Case:
     graph: type[Graph] = Graph
     nodes: str = ""  # a value of the option ``nodes`` in place of the folder; the web UI has none
     outcomes: Sequence[list[dict[str, Any]]] = ()  # the nodes after each choice
+    # The answers that only an upload needs, because a browser does not say where a file is from.
+    upload_answers: Sequence[tuple[str, str]] = ()
 
     @property
     def arguments(self) -> str:
@@ -163,6 +165,7 @@ CASES = {
         True,
         graph=DenyingGraph,
         outcomes=[[{"id": 1, "salary": 6}], [{"id": 1, "salary": 5, "pay": 6}]],
+        upload_answers=[("same-as", "people=people")],
     ),
     "which table": Case(
         {"a.json": '{"cats": [{"id": 1}], "dogs": [{"id": 2}]}'},
@@ -238,7 +241,7 @@ def by_arguments(command: Command, case: Case, pick: Pick, monkeypatch: pytest.M
 
 
 def by_buttons(command: Command, case: Case, pick: Pick, monkeypatch: pytest.MonkeyPatch) -> None:
-    answers: list[Any] = []
+    answers: list[Any] = [*case.upload_answers]
     for action in ("preview", "refresh" if case.refreshes else "import"):
         for _ in range(ROUNDS_MAX):
             line = json.loads(json.dumps(upload.respond(command.graph, Path("d"), answers, action)))
